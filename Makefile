@@ -49,10 +49,10 @@ lock: ## update requirements-dev.txt from pyproject.toml; UPGRADE=--upgrade take
 demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on three nodes: nothing is lost
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
 
-quick: $(READY) ## run three cases of each fast test, or all fast cases of TESTS=tests/check
+quick: $(READY) ## run three cases of each fast test, or all fast cases of TESTS=tests/compiler/check
 	$(PYTEST) --quick $(or $(TESTS),--cases 3)
 
-test: $(READY) ## run all but the costliest tests, or all those of TESTS=tests/cluster
+test: $(READY) ## run all but the costliest tests, or all those of TESTS=tests/backends/cluster
 	$(PYTEST) $(or $(TESTS),--part main)
 
 test-slow: $(READY) ## run the tests that `make test` leaves out
@@ -64,7 +64,7 @@ durations: $(READY) ## run all tests, or those of TESTS, and record their cost i
 lint: $(READY) ## check formatting, style, types and layers
 	$(BIN)/black --check --quiet .
 	$(BIN)/ruff check --quiet .
-	$(BIN)/python tests/project/plain_lines.py somac somart tests bench examples docs
+	$(BIN)/python -m tests.project.plain_lines somac somart tests bench examples docs
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 
@@ -94,61 +94,61 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/grown/serve_check.py
 
 soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
-	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
-	$(BIN)/python tests/soak/fuzz_compiler.py $(SECONDS)
-	$(BIN)/python tests/soak/fuzz_formatter.py $(PROGRAMS)0
-	$(BIN)/python tests/soak/fuzz_editor.py $(PROGRAMS)
-	$(BIN)/python tests/soak/fuzz_http.py $(SECONDS)
-	$(BIN)/python tests/soak/fuzz_bus.py $(SECONDS)
-	$(BIN)/python tests/soak/rules_campaign.py $(PROGRAMS)
-	$(BIN)/python tests/soak/proof_campaign.py $(PROGRAMS)
-	$(BIN)/python tests/soak/verdict_campaign.py $(call part,5,$(PROGRAMS))
-	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
-	$(BIN)/python tests/soak/file_campaign.py embedded
-	$(BIN)/python tests/soak/file_campaign.py postgres
-	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
-	$(BIN)/python tests/soak/simulate_campaign.py ring $(RUNS)
-	$(BIN)/python tests/soak/simulate_campaign.py listings $(RUNS)
-	$(BIN)/python tests/soak/simulate_campaign.py strong $(RUNS)
-	$(BIN)/python tests/soak/simulate_campaign.py ticks $(RUNS)
-	$(BIN)/python tests/soak/simulate_campaign.py payments $(RUNS)
-	$(BIN)/python tests/soak/payment_campaign.py $(RUNS)
-	$(BIN)/python tests/soak/workflow_campaign.py $(call part,20,$(RUNS)) $(SEED)
-	$(BIN)/python tests/soak/version_campaign.py $(call part,10,$(RUNS)) $(SEED)
-	$(BIN)/python tests/soak/version_campaign.py --histories $(call part,10,$(RUNS)) $(SEED)
-	$(BIN)/python tests/soak/many_jobs.py single $(KEYS)
-	$(BIN)/python tests/soak/simulate_campaign.py mutants
-	$(BIN)/python tests/soak/model_campaign.py all $(MODELS) $(SEED)
-	$(BIN)/python tests/soak/model_campaign.py raft-3 $(call part,3,$(MODELS)) 1000 --crowd 5
-	$(BIN)/python tests/soak/model_campaign.py postgres-timed $(call part,6,$(MODELS))
-	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed $(call part,6,$(MODELS))
-	$(BIN)/python tests/soak/model_campaign.py reverted 300
-	$(BIN)/python tests/soak/law_campaign.py $(LAWS) $(SEED)
-	$(BIN)/python tests/soak/cluster_law_campaign.py $(call part,5,$(LAWS)) $(SEED)
-	$(BIN)/python tests/soak/law_campaign.py $(call part,20,$(LAWS)) $(SEED) --each
-	$(BIN)/python tests/soak/adoption_campaign.py $(call part,10,$(RUNS)) $(SEED)
-	$(BIN)/python tests/soak/raft_campaign.py $(RUNS)
-	$(BIN)/python tests/simulation/simulated_shards.py $(SEEDS)
-	$(BIN)/python tests/soak/steady_load.py $(call part,5,$(KEYS))
-	$(BIN)/python tests/soak/many_keys.py $(KEYS)
-	$(BIN)/python tests/soak/many_versions.py $(KEYS)
-	$(BIN)/python tests/soak/simulate_campaign.py fifty $(call part,50,$(RUNS))
-	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
-	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
-	$(BIN)/python tests/soak/migration_campaign.py $(ROWS)
-	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(KILLS)
-	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(call part,3,$(KILLS)) --rows $(ROWS) --pauses
-	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
+	$(BIN)/python -m tests.soak.fuzz_frontend $(SECONDS)
+	$(BIN)/python -m tests.soak.fuzz_compiler $(SECONDS)
+	$(BIN)/python -m tests.soak.fuzz_formatter $(PROGRAMS)0
+	$(BIN)/python -m tests.soak.fuzz_editor $(PROGRAMS)
+	$(BIN)/python -m tests.soak.fuzz_http $(SECONDS)
+	$(BIN)/python -m tests.soak.fuzz_bus $(SECONDS)
+	$(BIN)/python -m tests.soak.rules_campaign $(PROGRAMS)
+	$(BIN)/python -m tests.soak.proof_campaign $(PROGRAMS)
+	$(BIN)/python -m tests.soak.verdict_campaign $(call part,5,$(PROGRAMS))
+	$(BIN)/python -m tests.soak.kill_campaign $(KILLS)
+	$(BIN)/python -m tests.soak.file_campaign embedded
+	$(BIN)/python -m tests.soak.file_campaign postgres
+	$(BIN)/python -m tests.soak.simulate_campaign $(SEEDS)
+	$(BIN)/python -m tests.soak.simulate_campaign ring $(RUNS)
+	$(BIN)/python -m tests.soak.simulate_campaign listings $(RUNS)
+	$(BIN)/python -m tests.soak.simulate_campaign strong $(RUNS)
+	$(BIN)/python -m tests.soak.simulate_campaign ticks $(RUNS)
+	$(BIN)/python -m tests.soak.simulate_campaign payments $(RUNS)
+	$(BIN)/python -m tests.soak.payment_campaign $(RUNS)
+	$(BIN)/python -m tests.soak.workflow_campaign $(call part,20,$(RUNS)) $(SEED)
+	$(BIN)/python -m tests.soak.version_campaign $(call part,10,$(RUNS)) $(SEED)
+	$(BIN)/python -m tests.soak.version_campaign --histories $(call part,10,$(RUNS)) $(SEED)
+	$(BIN)/python -m tests.soak.many_jobs single $(KEYS)
+	$(BIN)/python -m tests.soak.simulate_campaign mutants
+	$(BIN)/python -m tests.soak.model_campaign all $(MODELS) $(SEED)
+	$(BIN)/python -m tests.soak.model_campaign raft-3 $(call part,3,$(MODELS)) 1000 --crowd 5
+	$(BIN)/python -m tests.soak.model_campaign postgres-timed $(call part,6,$(MODELS))
+	$(BIN)/python -m tests.soak.model_campaign postgres-sharded-timed $(call part,6,$(MODELS))
+	$(BIN)/python -m tests.soak.model_campaign reverted 300
+	$(BIN)/python -m tests.soak.law_campaign $(LAWS) $(SEED)
+	$(BIN)/python -m tests.soak.cluster_law_campaign $(call part,5,$(LAWS)) $(SEED)
+	$(BIN)/python -m tests.soak.law_campaign $(call part,20,$(LAWS)) $(SEED) --each
+	$(BIN)/python -m tests.soak.adoption_campaign $(call part,10,$(RUNS)) $(SEED)
+	$(BIN)/python -m tests.soak.raft_campaign $(RUNS)
+	$(BIN)/python -m tests.system.simulation.simulated_shards $(SEEDS)
+	$(BIN)/python -m tests.soak.steady_load $(call part,5,$(KEYS))
+	$(BIN)/python -m tests.soak.many_keys $(KEYS)
+	$(BIN)/python -m tests.soak.many_versions $(KEYS)
+	$(BIN)/python -m tests.soak.simulate_campaign fifty $(call part,50,$(RUNS))
+	$(BIN)/python -m tests.soak.process_campaign $(MINUTES)
+	$(BIN)/python -m tests.soak.postgres_campaign $(MINUTES)
+	$(BIN)/python -m tests.soak.migration_campaign $(ROWS)
+	$(BIN)/python -m tests.soak.deploy_campaign --seed $(SEED) --deploys $(KILLS)
+	$(BIN)/python -m tests.soak.deploy_campaign --seed $(SEED) --deploys $(call part,3,$(KILLS)) --rows $(ROWS) --pauses
+	$(BIN)/python -m tests.soak.postgres_campaign $(MINUTES) --sharded
 	TEST_FORK=0 TEST_SEED=$(SEED) TEST_FACTOR=$(FACTOR) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
-	$(BIN)/python tests/soak/overload.py 30
-	$(BIN)/python tests/soak/overload.py 30 --postgres
-	$(BIN)/python tests/soak/on_call_drill.py
-	$(BIN)/python tests/soak/members_at_scale.py
-	TEST_FORK=0 TEST_SEED=$(SEED) PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)
+	$(BIN)/python -m tests.soak.overload 30
+	$(BIN)/python -m tests.soak.overload 30 --postgres
+	$(BIN)/python -m tests.soak.on_call_drill
+	$(BIN)/python -m tests.soak.members_at_scale
+	TEST_FORK=0 TEST_SEED=$(SEED) $(BIN)/python -m pytest -p tests.soak.more_examples --examples-factor $(FACTOR)
 
 docs: $(READY) ## write the generated pages again, run every command in the docs, make a site of them
 	$(BIN)/python -m somac.reference
-	$(BIN)/python -m pytest tests/docs
+	$(BIN)/python -m pytest tests/project/docs
 	$(BIN)/python docs/build_site.py README.md CHANGELOG.md changelog CONTRIBUTING.md SECURITY.md docs --out site
 
 clean: ## remove what the other targets made

@@ -25,7 +25,7 @@ from somac.manifest import load_manifest
 from somac.verify.data_rules import with_rules
 
 HERE = Path(__file__).resolve().parent
-CASES = HERE.parent / "tests" / "verify" / "rules"
+CASES = HERE.parent / "tests" / "compiler" / "verify" / "rules"
 PROBLEMS = ("refunds", "shipped", "leaders")
 STEPS = 10
 SAMPLES = 3000

@@ -17,13 +17,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+import psycopg
 from processes import server, wait_for
 from serving import free_port
 
-sys.path.extend(str(Path(__file__).parents[1] / "tests" / name) for name in ("", "postgres"))
-
-import psycopg
-from postgres_server import PostgresServer
+from tests.support.postgres import PostgresServer
 
 DOWNLOADS = 10
 MB, MIB = 10**6, 2**20

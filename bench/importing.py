@@ -18,10 +18,8 @@ from urllib.request import urlopen
 
 import psycopg
 
-sys.path.extend(str(Path(__file__).parents[1] / "tests" / name) for name in ("", "postgres"))
-
-from node_processes import NodeProcess
-from postgres_server import PostgresServer
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import PostgresServer
 
 TEAMS = 400
 PROGRAM = """

@@ -10,12 +10,14 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
-from own_network import own_network
-from postgres_server import database_url, postgres_server, shard_urls
+
+from tests.support.own_network import own_network
+from tests.support.paths import TESTS
+from tests.support.postgres import database_url, postgres_server, shard_urls
 
 __all__ = ["database_url", "own_network", "postgres_server", "shard_urls"]
 
-pytest_plugins = ["required", "selection"]
+pytest_plugins = ["tests.support.required", "tests.support.selection"]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no
@@ -104,7 +106,7 @@ def mypy_cache(tmp_path_factory, pytestconfig):
 @pytest.fixture
 def without_unix(monkeypatch):
     """Hide what Windows lacks from the processes that the test starts."""
-    folder = os.path.join(os.path.dirname(__file__), "project", "without_unix")
+    folder = str(TESTS / "project" / "without_unix")
     monkeypatch.setenv("PYTHONPATH", folder, prepend=os.pathsep)
 
 

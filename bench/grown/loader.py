@@ -16,7 +16,7 @@ from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 
-from dataset import Dataset
+from bench.grown.dataset import Dataset
 
 TENANT_SLOTS = ("accounts", "orgs", "members")
 

@@ -18,17 +18,15 @@ from pathlib import Path
 
 import httpx
 
-sys.path.extend(
-    str(Path(__file__).resolve().parents[2] / folder)
-    for folder in ("bench", "tests", "tests/postgres")
-)
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from dataset import ORGANISATIONS, PASSWORD, Dataset, email_of, size_of
-from generator import PACKAGE, grow
-from loader import load, positive_number
-from ports import free_port
-from postgres_server import PostgresServer
 from processes import Server, wait_for
+
+from bench.grown.dataset import ORGANISATIONS, PASSWORD, Dataset, email_of, size_of
+from bench.grown.generator import PACKAGE, grow
+from bench.grown.loader import load, positive_number
+from tests.support.ports import free_port
+from tests.support.postgres import PostgresServer
 
 BACKENDS = ["embedded", "postgres"]
 SEED = 1

@@ -1,4 +1,4 @@
-// The election of tests/verify/rules/leaders.
+// The election of tests/compiler/verify/rules/leaders.
 module leaders {
   var members: str -> str
 

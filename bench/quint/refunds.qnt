@@ -1,4 +1,4 @@
-// The refunds of tests/verify/rules/refunds, as a model: `guarded` is the right version.
+// The refunds of tests/compiler/verify/rules/refunds, as a model: `guarded` is the right version.
 module refunds {
   var charges: str -> int
   var refunds: str -> int

@@ -1,4 +1,4 @@
-// Orders and payments of tests/verify/rules/shipped.
+// Orders and payments of tests/compiler/verify/rules/shipped.
 module shipped {
   var orders: str -> str
   var payments: str -> str

@@ -1,7 +1,7 @@
 """Histories of client calls, as JSON lines that any checker can read.
 
 The format is documented in `docs/internals/history-format.md`. Soma's own checkers are in
-`tests/simulation`.
+`tests/system/simulation`.
 """
 
 from __future__ import annotations

@@ -3,11 +3,12 @@
 import json
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-BENCH = Path(__file__).resolve().parents[2] / "bench"
+from tests.support.paths import ROOT
+
+BENCH = ROOT / "bench"
 TOLERANCE = 1.03
 
 

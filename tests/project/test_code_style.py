@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from source_nodes import nodes_of
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.project.source_nodes import nodes_of
+from tests.support.paths import ROOT
+
 FUNCTION_LINES_MAX = 70
 FUNCTION_LINES_MEDIAN_MAX = 10
 
@@ -39,7 +40,7 @@ def place(path: Path) -> str:
 
 
 def test_test_file_names_are_unique() -> None:
-    """pytest imports them by their names alone, and collects nothing when two are the same."""
+    """Comments and the manual refer to a test file by its name alone."""
     names = [path.name for path in TRACKED if path.name.startswith("test_")]
     assert not {name for name in names if names.count(name) > 1}
 

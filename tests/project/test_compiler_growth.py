@@ -3,7 +3,6 @@
 import cProfile
 import runpy
 from collections import Counter
-from pathlib import Path
 from typing import NamedTuple
 from unittest.mock import patch
 
@@ -17,9 +16,9 @@ from somac.cli.migrate_baseline import Version
 from somac.data.schema_entries import entries_of
 from somac.data.schema_file import SchemaFile, schema_path
 from somac.frontend.gc_pause import gc_paused
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
-ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = (str(ROOT / "somac"), str(ROOT / "somart"))
 MODULES = (0, 12)
 TOTAL_SLACK = 1.2

@@ -1,13 +1,12 @@
 """Only the table of behaviours compares editions, and the manual lists the same table."""
 
 import re
-from pathlib import Path
 
 import pytest
 
 from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 TABLE = ROOT / "somart/core/base/editions.py"
 UPGRADE = ROOT / "somac/cli/upgrade.py"  # steps through the editions
 EDITION_TEST = re.compile(

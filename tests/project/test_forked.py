@@ -5,8 +5,9 @@ import signal
 import subprocess
 import sys
 
-import forked
 import pytest
+
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 

@@ -2,12 +2,12 @@
 
 import ast
 import re
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = sorted((ROOT / "tests" / "golden").glob("*/app"))
+from tests.support.paths import ROOT, TESTS
+
+PACKAGES = sorted((TESTS / "golden").glob("*/app"))
 FORBIDDEN = {
     *("answer", "answers", "ask", "asked", "refuse", "refused", "refusal", "told", "hears"),
     *("arrow", "arrows", "moves", "life", "stay", "demand", "story", "stem", "mishap", "lane"),

@@ -6,9 +6,9 @@ from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
-from source_nodes import nodes_of
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.project.source_nodes import nodes_of
+from tests.support.paths import ROOT
 
 
 def import_graph(package: Path) -> dict[str, set[str]]:

@@ -10,9 +10,10 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from source_nodes import nodes_of
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.project.source_nodes import nodes_of
+from tests.support.paths import ROOT
+
 # Each may import only those before it.
 LAYERS = ["frontend", "resolve", "check", "verify", "codegen", "cli"]
 

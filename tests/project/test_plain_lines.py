@@ -3,9 +3,10 @@
 import sys
 from pathlib import Path
 
-import forked
 import pytest
-from plain_lines import LOOP, PRODUCT, main, violations
+
+from tests.project.plain_lines import LOOP, PRODUCT, main, violations
+from tests.support import forked
 
 
 @pytest.mark.parametrize(

@@ -3,17 +3,17 @@
 import socket
 import subprocess
 import sys
-from pathlib import Path
 
-import ports
 import pytest
+
+from tests.support import ports
 
 
 @pytest.mark.slow
 def test_concurrent_processes_get_different_ports_before_any_listens():
-    script = "import ports; print(*(ports.free_port() for _ in range(40)))"
-    command, folder = [sys.executable, "-c", script], Path(ports.__file__).parent
-    others = [subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE) for _ in range(4)]
+    script = "from tests.support import ports; print(*(ports.free_port() for _ in range(40)))"
+    command = [sys.executable, "-c", script]
+    others = [subprocess.Popen(command, stdout=subprocess.PIPE) for _ in range(4)]
     firsts = [int(word) for other in others for word in other.communicate()[0].split()]
     used = {first + offset for first in firsts for offset in range(ports.BLOCK)}
     assert len(used) == 4 * 40 * ports.BLOCK

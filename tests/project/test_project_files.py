@@ -7,15 +7,14 @@ import re
 import shutil
 import subprocess
 import tomllib
-from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from somac import __version__
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 TARGETS = ["help", "venv", "lock", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
 TARGETS += ["test-slow", "durations"]
 

@@ -8,7 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from required import forbids_skips
+
+from tests.support.required import forbids_skips
 
 
 @pytest.mark.parametrize(
@@ -31,11 +32,9 @@ def test_skipping_a_required_test_fails(tmp_path: Path, ci: str) -> None:
         "@pytest.mark.xfail\ndef test_d(): assert False\n"
     )
     (tmp_path / "test_module.py").write_text("import pytest\npytest.importorskip('absent')\n")
-    tests = str(Path(__file__).resolve().parents[1])
-    alone = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": tests}
-    environment = {**os.environ, **alone, "CI": ci}
-    command = [sys.executable, "-m", "pytest", "-p", "required", "-p", "no:cacheprovider", "-q"]
-    command.append("--continue-on-collection-errors")
+    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ci}
+    command = [sys.executable, "-m", "pytest", "-p", "tests.support.required", "-q"]
+    command += ["-p", "no:cacheprovider", "--continue-on-collection-errors"]
     done = subprocess.run(
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=60
     )

@@ -2,24 +2,28 @@
 
 import os
 import re
-import shutil
 import sys
-from pathlib import Path
 
-import forked
 import pytest
-from durations import BUDGET_SECONDS, read_durations, slow_cases, subjects_of
+
+from tests.support import forked
+from tests.support.durations import BUDGET_SECONDS, read_durations, slow_cases, subjects_of
 
 pytestmark = pytest.mark.slow
 
-TESTS = Path(__file__).parents[1]
+CONFTEST = """
+from pathlib import Path
+from tests.support import durations
+
+durations.FILE = Path(__file__).with_name("durations.txt")
+pytest_plugins = ["tests.support.selection"]
+"""
 
 
 @pytest.fixture
 def outcomes(tmp_path):
     """Return a function that runs pytest in the test's directory, and maps names to outcomes."""
-    shutil.copy(TESTS / "selection.py", tmp_path / "conftest.py")
-    shutil.copy(TESTS / "durations.py", tmp_path)
+    (tmp_path / "conftest.py").write_text(CONFTEST)
 
     def run(*options):
         environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -99,4 +103,8 @@ def test_the_committed_durations_give_the_main_part_every_subject_within_its_bud
     assert sum(durations[case] for case in chosen) <= BUDGET_SECONDS + 0.1
     subjects = set().union(*map(subjects_of, chosen))
     assert subjects == set().union(*map(subjects_of, durations))
-    assert {("tests/model", "postgres"), ("tests/model", "raft"), ("tests/etcd", "")} <= subjects
+    assert {
+        ("tests/system/model", "postgres"),
+        ("tests/system/model", "raft"),
+        ("tests/backends/etcd", ""),
+    } <= subjects

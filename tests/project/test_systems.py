@@ -3,7 +3,6 @@
 import re
 import subprocess
 import sys
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -11,8 +10,8 @@ import pytest
 from somart.core.backends.tables.sqlite_connection import connect
 from somart.core.base import system
 from somart.core.base.atomic_files import write_atomic
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PLATFORM_TEST = re.compile(r"sys\.platform|os\.name\b|import (resource|readline|termios|pwd)\b")
 
 IMPORT_ALL = """

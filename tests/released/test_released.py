@@ -12,8 +12,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from postgres_server import needs_postgres
-from soak_cases import ci_keeps
+
+from tests.support.postgres import needs_postgres
+from tests.support.soak_cases import ci_keeps
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")

@@ -6,7 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
-from surface import PARTS, part_of
+
+from tests.released.surface import PARTS, part_of
 
 LISTS = sorted(Path(__file__).parent.rglob("surface.txt"))
 RELEASED = [line for file in LISTS for line in file.read_text("utf-8").splitlines()]

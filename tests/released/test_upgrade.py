@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from soak_cases import ci_keeps
-from test_released import PROGRAMS, VERSIONS, succeeds
 
 from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
@@ -26,10 +24,13 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
+from tests.released.test_released import PROGRAMS, VERSIONS, succeeds
+from tests.support.paths import TESTS
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
-EXAMPLES = sorted((Path(__file__).parents[2] / "tests" / "programs").glob("*/*.cell"))
+EXAMPLES = sorted((TESTS / "programs").glob("*/*.cell"))
 ARGUMENTS = {"String": ["1", "a", "t1"], "Int": [1, 2, 5], "Float": [0.5, 20.0], "Bool": [True]}
 COMPARABLE = Effect.TRANSACTIONAL | Effect.REPEATABLE | Effect.PRINT | Effect.INDIRECT_CALL
 

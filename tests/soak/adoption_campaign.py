@@ -1,19 +1,14 @@
 """Compares generated SQL schemas with the programs that are adopted from them.
 
-python tests/soak/adoption_campaign.py COUNT [FIRST]
+python -m tests.soak.adoption_campaign COUNT [FIRST]
 """
 
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "imports", "postgres", "simulation")
-]
-
-from postgres_server import PostgresServer
-from sql_outcomes import compare
+from tests.runtime.imports.sql_outcomes import compare
+from tests.support.postgres import PostgresServer
 
 
 def main(count, first=0):

@@ -6,14 +6,8 @@ import argparse
 import os
 import sys
 import tempfile
-from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "model", "simulation", "etcd", "postgres")
-]
-
-from laws.cluster_trial import ClusterTrial
+from tests.system.model.laws.cluster_trial import ClusterTrial
 
 
 def main() -> int:

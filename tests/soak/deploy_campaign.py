@@ -21,11 +21,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "postgres")]
-
-from deploy_programs import CHANGES, CUSTOMERS, Shop
-from ports import free_port
-from postgres_server import PostgresServer, wait_until
+from tests.soak.deploy_programs import CHANGES, CUSTOMERS, Shop
+from tests.support.ports import free_port
+from tests.support.postgres import PostgresServer, wait_until
 
 BACKENDS = {"postgres": 1, "shards": 2, "raft": 0}
 """The number of databases of each."""

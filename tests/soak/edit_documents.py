@@ -1,13 +1,10 @@
-"""Edits programs at random under the language server: python tests/soak/edit_documents.py EDITS"""
+"""Edits programs at random under the language server: python -m tests.soak.edit_documents EDITS"""
 
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "lsp"))
-
-from test_broken_text import EXAMPLES, survive
+from tests.compiler.lsp.test_broken_text import EXAMPLES, survive
 
 
 def main() -> None:

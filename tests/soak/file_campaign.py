@@ -16,12 +16,9 @@ import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
-sys.path.extend(str(Path(__file__).parents[1] / name) for name in ("", "postgres"))
-
-from node_processes import NodeProcess
-from postgres_server import PostgresServer, wait_until
-
 from somart.core.txn.file_store import CHUNK_BYTES, CHUNKS
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import PostgresServer, wait_until
 
 MB, MIB = 10**6, 2**20
 MOST_ADDED_MIB = 100

@@ -1,4 +1,4 @@
-"""Fuzz the bus with mutated frames: `python tests/soak/fuzz_bus.py SECONDS [SEED]`.
+"""Fuzz the bus with mutated frames: `python -m tests.soak.fuzz_bus SECONDS [SEED]`.
 
 Unauthenticated peers send broken handshakes, and authenticated ones send correctly sealed garbage.
 Whatever the input, no private handler may run, log output must be bounded, no internal error may

@@ -1,4 +1,4 @@
-"""Fuzz checker, code generator and runtime: `python tests/soak/fuzz_compiler.py SECONDS [SEED]`.
+"""Fuzz checker, code generator and runtime: `python -m tests.soak.fuzz_compiler SECONDS [SEED]`.
 
 Corpus programs are mutated token by token, so that most still parse. Any program that parses must
 be checked without a crash and generate Python that compiles. Its handlers must return a value or
@@ -35,13 +35,13 @@ from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.model.program_spec import HandlerInfo
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 FOLDERS = (
     "examples",
-    "tests/conformance/cases",
-    "tests/frontend/corpus",
-    "tests/codegen",
+    "tests/system/conformance/cases",
+    "tests/compiler/frontend/corpus",
+    "tests/compiler/codegen",
     "tests/programs",
     "tests/soak",
 )

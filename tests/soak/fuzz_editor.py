@@ -1,6 +1,6 @@
 """Random edits in one `soma lsp` session: every request gets a response, and nothing is logged.
 
-    python tests/soak/fuzz_editor.py [EDITS] [SEED]
+    python -m tests.soak.fuzz_editor [EDITS] [SEED]
 
 Completion and hover are requested after each edit. The other requests wait for analysis, so they
 are sent after every 25th edit.
@@ -18,10 +18,7 @@ from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
 from somart.core.base.editions import LATEST
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lsp"))
-
-from test_broken_text import EXAMPLES, edit
+from tests.compiler.lsp.test_broken_text import EXAMPLES, edit
 
 STUDIED_EACH = 25
 

@@ -9,12 +9,9 @@ from __future__ import annotations
 import random
 import sys
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "formatter"))
-
-from formatting_laws import assert_formats
-from grammar_programs import program
+from tests.compiler.formatter.formatting_laws import assert_formats
+from tests.compiler.formatter.grammar_programs import program
 
 COMMENTS = (0.0, 0.03, 0.3)
 

@@ -1,4 +1,4 @@
-"""Fuzz the frontend for a while: `python tests/soak/fuzz_frontend.py SECONDS [SEED]`.
+"""Fuzz the frontend for a while: `python -m tests.soak.fuzz_frontend SECONDS [SEED]`.
 
 Prints how many programs it tried; on a failure the text is written to the system's folder for
 temporary files and the assertion or exception is raised.
@@ -12,9 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "frontend"))
-
-from frontend_mutations import assert_only_diagnostics, mutate, seeds
+from tests.compiler.frontend.frontend_mutations import assert_only_diagnostics, mutate, seeds
 
 SLOWEST_SECONDS = 20.0
 

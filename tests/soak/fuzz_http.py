@@ -1,4 +1,4 @@
-"""Fuzz the HTTP driver with mutated requests: `python tests/soak/fuzz_http.py SECONDS [SEED]`.
+"""Fuzz the HTTP driver with mutated requests: `python -m tests.soak.fuzz_http SECONDS [SEED]`.
 
 Whatever the input, all output must be well-formed responses, a rejection must be the last response
 on its connection, nothing may leak, and the next client must be served normally.

@@ -1,4 +1,4 @@
-"""Repeated SIGKILL under load: `python tests/soak/kill_campaign.py KILLS [SEED]`.
+"""Repeated SIGKILL under load: `python -m tests.soak.kill_campaign KILLS [SEED]`.
 
 Eight clients, each with its own keep-alive connection, write to a built package until it is killed.
 After every restart on the same data, all acknowledged writes must be present, and no handler may be
@@ -21,15 +21,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("", "cli", "cluster")]
-
-from index_probe import SMALL_CACHE, fill_probes, probe_mismatches, restore_backup, with_probes
-from ports import free_port
-from servers import Server, python_module
-
 from somac.cli import run_command
+from tests.backends.cluster.index_probe import (
+    SMALL_CACHE,
+    fill_probes,
+    probe_mismatches,
+    restore_backup,
+    with_probes,
+)
+from tests.compiler.cli.servers import Server, python_module
+from tests.support.paths import ROOT
+from tests.support.ports import free_port
 
-ROOT = Path(__file__).parents[2]
 CLIENTS = 8
 ENOUGH = 40  # acknowledgements before a kill: the load is on
 

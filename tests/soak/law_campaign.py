@@ -14,16 +14,10 @@ from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from multiprocessing import get_context
-from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "model", "simulation", "etcd", "postgres")
-]
-
-from laws.coverage import PairCoverage
-from laws.transformations import LAWS
-from laws.trial import LawTrial
+from tests.system.model.laws.coverage import PairCoverage
+from tests.system.model.laws.transformations import LAWS
+from tests.system.model.laws.trial import LawTrial
 
 
 def trials_of(options: argparse.Namespace, seed: int) -> Iterator[LawTrial]:

@@ -22,15 +22,10 @@ import time
 from contextlib import ExitStack, redirect_stdout, suppress
 from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster", "postgres")
-]
-
-from postgres_server import PostgresServer
-from processes import Cluster, build, until
-
 import somart
 from somart.core.http.auth.api_keys import add_to_file, new_key
+from tests.backends.cluster.processes import Cluster, build, until
+from tests.support.postgres import PostgresServer
 
 START_SECONDS, MEBIBYTES, SILENCE_SECONDS = 2.0, 300, 0.1
 OBSERVED_SECONDS = 30

@@ -1,6 +1,6 @@
 """A fourth node joins three real nodes with many keys: measures data movement and availability.
 
-    python tests/soak/many_keys.py [keys]
+    python -m tests.soak.many_keys [keys]
 
 Clients read and write on every node throughout. Prints the measurements. Exits with 1 if the share
 of keys that moved is not a quarter (±15%), a client got an error without `"definite": true`, an
@@ -26,9 +26,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1]))
-
-from ports import free_port
+from tests.support.ports import free_port
 
 CELL = """cell Big {
     memory { data: Map<String, String> [persistent] }

@@ -1,6 +1,6 @@
 """Measures the time and memory needed to restart a node with many keys in an eventual cell.
 
-    python tests/soak/many_versions.py [keys]
+    python -m tests.soak.many_versions [keys]
 
 Prints the measurements, and exits with 1 if the node has lost a key.
 """
@@ -15,7 +15,7 @@ import threading
 import time
 from pathlib import Path
 
-from many_keys import CELL, MILLION, WAIT_SECONDS, Node, fill
+from tests.soak.many_keys import CELL, MILLION, WAIT_SECONDS, Node, fill
 
 SAMPLE = 2_000
 

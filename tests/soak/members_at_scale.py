@@ -1,4 +1,4 @@
-"""Measures how a cluster scales: `python tests/soak/members_at_scale.py [SIZE …]`.
+"""Measures how a cluster scales: `python -m tests.soak.members_at_scale [SIZE …]`.
 
 Clusters of the given sizes (3 to 200) form through one seed node, idle, lose a node, have one
 suspended, and are partitioned in half and healed. Then complete nodes with data idle and write.
@@ -10,21 +10,17 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from pathlib import Path
 from statistics import mean, stdev
 
-sys.path.insert(0, str(Path(__file__).parents[1]))
-sys.path.insert(0, str(Path(__file__).parents[1] / "cluster_unit"))
-
-from cluster_cells import BOARD
-from core_network import cluster
 from msgspec.msgpack import Encoder
-from tiny_network import BREAK_MS, Place, TinyNetwork
 
 from somart.cluster.membership.member_table import MemberDied
 from somart.core.protocols.hash_ring import HashRing
 from somart.core.protocols.ring_hash import SEGMENTS
 from somart.core.protocols.wire.messages import Message
+from tests.backends.cluster_unit.cluster_cells import BOARD
+from tests.backends.cluster_unit.core_network import cluster
+from tests.backends.cluster_unit.tiny_network import BREAK_MS, Place, TinyNetwork
 
 SIZES = (3, 10, 20, 50, 100, 200)
 QUIET_MS = 300_000

@@ -29,14 +29,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster", "postgres")
-]
-
-from conduit_versions import versions
-from ports import free_port
-from postgres_server import PostgresServer
-from processes import PACKAGE, Node, until
+from tests.backends.cluster.processes import PACKAGE, Node, until
+from tests.soak.conduit_versions import versions
+from tests.support.ports import free_port
+from tests.support.postgres import PostgresServer
 
 BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4

@@ -1,7 +1,7 @@
 """Runs generated programs on the backends, and compares each run with the reference model.
 
 Exits with 1 after a mismatch, and prints the program and a minimized history for the first one.
-With `reverted`, it instead looks for each of the bugs in `tests/model/reverted_fixes.py`.
+With `reverted`, it instead looks for each of the bugs in `tests/system/model/reverted_fixes.py`.
 """
 
 from __future__ import annotations
@@ -10,17 +10,11 @@ import argparse
 import shutil
 import sys
 import time
-from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "model", "simulation", "etcd", "postgres")
-]
-
-from model_backends import BACKENDS, SLOW_BACKENDS
-from model_trial import BURSTS, Trial
-from postgres_server import PROGRAMS
-from reverted_fixes import BUGS
+from tests.support.postgres import PROGRAMS
+from tests.system.model.model_backends import BACKENDS, SLOW_BACKENDS
+from tests.system.model.model_trial import BURSTS, Trial
+from tests.system.model.reverted_fixes import BUGS
 
 MAX_MISMATCHES = 10
 """For each backend."""

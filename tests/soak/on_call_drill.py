@@ -21,13 +21,10 @@ from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name) for name in ("", "postgres", "cluster")
-]
-
-from machines import Network, full, small_disk
-from postgres_server import PostgresServer
-from sentry_receiver import TRACKING, SentryReceiver
+from tests.backends.cluster.machines import Network, full, small_disk
+from tests.support.paths import ROOT
+from tests.support.postgres import PostgresServer
+from tests.support.sentry_receiver import TRACKING, SentryReceiver
 
 HERE = Path(__file__).resolve().parent
 ENVIRONMENT = {
@@ -99,7 +96,7 @@ def soma(folder, *words):
 
 def build(folder):
     """Build the help desk with the drill's cell, write its alerts, and return an operator's key."""
-    shutil.copytree(HERE.parents[1] / "examples" / "helpdesk", folder)
+    shutil.copytree(ROOT / "examples" / "helpdesk", folder)
     shutil.copy(HERE / "on_call_drill.cell", folder / "lib" / "drill.cell")
     (folder / "tracking.py").write_text(TRACKING)
     edits = [
@@ -311,6 +308,6 @@ def main():
 
 if __name__ == "__main__":
     if sys.argv[1:] != ["--inside"]:
-        os.execvp("unshare", ["unshare", "--net", sys.executable, __file__, "--inside"])
+        os.execvp("unshare", ["unshare", "--net", sys.executable, "-m", __spec__.name, "--inside"])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     sys.exit(main())

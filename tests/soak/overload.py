@@ -16,12 +16,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from time import monotonic
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "postgres")]
-
-from node_processes import NodeProcess
-from postgres_server import PostgresServer
-
 from somart.core.base.system import allow_open_files
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import PostgresServer
 
 SOURCE = """cell App {
     memory { done: Map<String, Int> [persistent] }

@@ -31,13 +31,8 @@ from io import StringIO
 from itertools import pairwise
 from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).parents[1] / name)
-    for name in ("", "cluster", "cluster_unit", "cli", "postgres", "simulation")
-]
-
-from database_faults import mismatches_after_restore
-from index_probe import (
+from somac.cli import run_command
+from tests.backends.cluster.index_probe import (
     SMALL_CACHE,
     cluster_mismatches,
     fill_probes,
@@ -45,11 +40,10 @@ from index_probe import (
     restored_cluster_mismatches,
     with_probes,
 )
-from postgres_server import PostgresServer
-from processes import Cluster, build
-from provider import Provider, provider
-
-from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build
+from tests.backends.postgres.database_faults import mismatches_after_restore
+from tests.compiler.cli.provider import Provider, provider
+from tests.support.postgres import PostgresServer
 
 CLIENTS, CUSTOMERS = 8, 200
 BETWEEN_FAULTS = (0.5, 3.0)  # seconds

@@ -1,8 +1,8 @@
 """Three real nodes on PostgreSQL under random faults: `postgres_campaign.py MINUTES [SEED]`.
 
-The faults are those of `tests/postgres/database_faults.py`. After every few, all data is read on
-every node and the histories are checked. At the end, the checks must find each planted bug. After
-a failure, the histories and the nodes' logs remain in a directory, and the exit code is 1.
+The faults are those of `tests/backends/postgres/database_faults.py`. After every few, all data is
+read on every node and the histories are checked. At the end, the checks must find each planted bug.
+After a failure, the histories and the nodes' logs remain in a directory, and the exit code is 1.
 
 Each node also compares indexed queries with scans: after every round, and after a restore.
 
@@ -20,12 +20,7 @@ from collections import Counter
 from contextlib import redirect_stdout
 from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "cluster", "cluster_unit", "postgres", "simulation")
-]
-
-from database_faults import (
+from tests.backends.postgres.database_faults import (
     FAULTS,
     PLANTED_BUGS,
     build_histories,
@@ -34,7 +29,7 @@ from database_faults import (
     mismatches_after_restore,
     violations,
 )
-from sharded_faults import SHARDED_FAULTS, sharded_deployment
+from tests.backends.postgres.sharded_faults import SHARDED_FAULTS, sharded_deployment
 
 FAULTS_OF_A_ROUND = 4
 

@@ -3,8 +3,8 @@
 Clients run throughout. One or two nodes at a time, especially the leader, are killed, suspended,
 partitioned, muted, or given a full disk or a wrong clock; occasionally all are killed at once.
 After every few faults, all data is read on every node, the histories are checked as in
-`tests/cluster`, and new ones begin. Prints statistics. If a check fails, or no node responds
-although a majority is up, it saves the histories and logs in a directory and exits with 1.
+`tests/backends/cluster`, and new ones begin. Prints statistics. If a check fails, or no node
+responds although a majority is up, it saves the histories and logs in a directory and exits with 1.
 Each node must also give the same rows for indexed queries as for a scan, in memory or on disk:
 after every round, and after a final restore.
 
@@ -25,11 +25,9 @@ from dataclasses import dataclass, field
 from io import StringIO
 from pathlib import Path
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("", "cluster", "simulation")]
-
-from history_load import Load
-from history_operations import keep
-from index_probe import (
+from tests.backends.cluster.history_load import Load
+from tests.backends.cluster.history_operations import keep
+from tests.backends.cluster.index_probe import (
     SMALL_CACHE,
     cluster_mismatches,
     fill_probes,
@@ -37,9 +35,9 @@ from index_probe import (
     restored_cluster_mismatches,
     with_probes,
 )
-from machines import Network, WallClock, full, small_disk
-from processes import Cluster, Node, build
-from strong_faults import (
+from tests.backends.cluster.machines import Network, WallClock, full, small_disk
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.backends.cluster.strong_faults import (
     PROGRAM,
     all_vote,
     cut,

@@ -1,4 +1,4 @@
-"""Check the prover against the runtime: `python tests/soak/proof_campaign.py COUNT [SEED]`.
+"""Check the prover against the runtime: `python -m tests.soak.proof_campaign COUNT [SEED]`.
 
 On each generated program, the formulas must admit every step of a random run: its calls, jobs,
 waits and restarts. Neither that run nor the explorer may break a rule that is proved.
@@ -10,13 +10,9 @@ import gc
 import sys
 import time
 import traceback
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "prove"))
-
-from soundness_trial import Trial, run_trial
 
 from somac.prove import induction
+from tests.compiler.prove.soundness_trial import Trial, run_trial
 
 
 def main(count: int, first: int = 0) -> int:

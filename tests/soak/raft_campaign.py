@@ -1,9 +1,9 @@
-"""Consensus under faults, for many seeds: `python tests/soak/raft_campaign.py SEEDS [FIRST]`.
+"""Consensus under faults, for many seeds: `python -m tests.soak.raft_campaign SEEDS [FIRST]`.
 
-Each seed runs three to seven members with clients, whose histories are checked as in `tests/raft`.
-Then all nodes of a group lose power at once, SEEDS / 2 times, with real databases on a disk that
-loses unsynced writes. Prints statistics and the failing seeds, and saves their histories to files.
-With 0 seeds, it only runs 500 power losses.
+Each seed runs three to seven members with clients, whose histories are checked as in
+`tests/backends/raft`. Then all nodes of a group lose power at once, SEEDS / 2 times, with real
+databases on a disk that loses unsynced writes. Prints statistics and the failing seeds, and saves
+their histories to files. With 0 seeds, it only runs 500 power losses.
 """
 
 from __future__ import annotations
@@ -13,12 +13,9 @@ import time
 from collections import Counter
 from pathlib import Path
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("raft", "simulation")]
-
-from fault_plan import group, settle, shake
-from power_loss import lose_power
-
 from somart.sim.history_file import write_history
+from tests.backends.raft.fault_plan import group, settle, shake
+from tests.backends.raft.power_loss import lose_power
 
 STEPS = 150
 

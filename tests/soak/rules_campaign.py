@@ -1,4 +1,4 @@
-"""Check the rule explorer on random programs: `python tests/soak/rules_campaign.py COUNT [SEED]`.
+"""Check the rule explorer on random programs: `python -m tests.soak.rules_campaign COUNT [SEED]`.
 
 Each program is small enough to run every sequence of a few calls on the real App, with commits,
 from the initial state. The explorer must agree with these runs on whether the rule is violated,

@@ -20,16 +20,19 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "simulation"))
-
-from bundled import Figures
-from workloads import CAMPAIGNS, WORKLOADS, campaign, failures, replay_command, run
 
 from somart.sim.failure_minimizer import Minimiser, with_only
 from somart.sim.simulation import SimulationResult, SimulationSettings
 from somart.sim.trace_diagram import render
+from tests.system.simulation.bundled import Figures
+from tests.system.simulation.workloads import (
+    CAMPAIGNS,
+    WORKLOADS,
+    campaign,
+    failures,
+    replay_command,
+    run,
+)
 
 ENOUGH = 100
 """Seeds from which on a campaign is to have seen the rare ends of calls."""
@@ -108,14 +111,14 @@ def replay(words: list[str]) -> int:
 
 def hunt(name: str, seeds: int) -> tuple[str, int | None]:
     """A planted bug, and the seed that finds it."""
-    from planted import MUTANTS
+    from tests.system.simulation.planted import MUTANTS
 
     found = MUTANTS[name].found(seeds)
     return name, None if found is None else found[0]
 
 
 def run_mutants(seeds: int) -> int:
-    from planted import MUTANTS
+    from tests.system.simulation.planted import MUTANTS
 
     missed = 0
     with ProcessPoolExecutor(os.cpu_count()) as pool:
@@ -128,7 +131,7 @@ def run_mutants(seeds: int) -> int:
 
 def story(seed: int) -> tuple[Counter[str], str]:
     """Return the outcomes of calls made before the quorum loss was detected, and any failure."""
-    from fifty_nodes import fifty
+    from tests.system.simulation.fifty_nodes import fifty
 
     try:
         return fifty(seed), ""

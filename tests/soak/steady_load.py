@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from deploy_campaign import SOMA, free_port, request, wait_until
+from tests.soak.deploy_campaign import SOMA, free_port, request, wait_until
 
 CLIENTS, ROWS, SAMPLES, SLACK_MIB = 16, 48, 20, 3
 SOURCE = """cell type Ticket { owner: Int, edits: Int, text: String }

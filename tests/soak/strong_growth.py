@@ -1,6 +1,6 @@
 """Three real nodes with a lot of strong memory: one joins, and one is killed and restarted.
 
-    python tests/soak/strong_growth.py [megabytes]
+    python -m tests.soak.strong_growth [megabytes]
 
 Clients read and write on each node throughout. Prints each phase's duration, request latency and
 peak memory per node. Exits with 1 if an acknowledged write is missing.
@@ -25,9 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster")]
-
-from processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 CELL = """cell Vault {
     memory { data: Map<String, String> [persistent] }

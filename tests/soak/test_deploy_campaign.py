@@ -1,7 +1,8 @@
 """A short form of the deploy campaign."""
 
 import pytest
-from deploy_campaign import main
+
+from tests.soak.deploy_campaign import main
 
 
 @pytest.mark.slow

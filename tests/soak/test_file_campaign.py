@@ -4,7 +4,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from file_campaign import MIB, Campaign
+
+from tests.soak.file_campaign import MIB, Campaign
 
 pytestmark = pytest.mark.slow
 

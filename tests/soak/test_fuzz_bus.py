@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import fuzz_bus
 import pytest
+
+from tests.soak import fuzz_bus
 
 
 @pytest.mark.slow

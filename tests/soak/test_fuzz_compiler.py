@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import fuzz_compiler
 import pytest
+
+from tests.soak import fuzz_compiler
 
 
 @pytest.mark.slow

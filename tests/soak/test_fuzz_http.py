@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import fuzz_http
 import pytest
+
+from tests.soak import fuzz_http
 
 
 @pytest.mark.slow

@@ -11,8 +11,9 @@ from threading import Thread
 from typing import Any
 
 import pytest
-from kill_campaign import CLIENTS, PROGRAMS, Client, Life, audit_ledger, build, run, work
-from servers import Server
+
+from tests.compiler.cli.servers import Server
+from tests.soak.kill_campaign import CLIENTS, PROGRAMS, Client, Life, audit_ledger, build, run, work
 
 PAD = "x" * 4000
 LIMIT = 512 * 1024

@@ -1,7 +1,8 @@
 """A short form of `overload.py`."""
 
 import pytest
-from overload import SHORT, problems
+
+from tests.soak.overload import SHORT, problems
 
 
 @pytest.mark.slow

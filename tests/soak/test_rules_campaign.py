@@ -1,7 +1,8 @@
 """The short version of the campaign that compares exploring with running."""
 
 import pytest
-from rules_campaign import disagreement
+
+from tests.soak.rules_campaign import disagreement
 
 
 @pytest.mark.slow

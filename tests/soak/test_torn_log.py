@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from kill_campaign import PROGRAMS, audit_ledger
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from tests.soak.kill_campaign import PROGRAMS, audit_ledger
 
 Damage = Callable[[bytes, random.Random], bytes]
 

@@ -1,4 +1,4 @@
-"""Check verdicts against runs: `python tests/soak/verdict_campaign.py COUNT [SEED]`.
+"""Check verdicts against runs: `python -m tests.soak.verdict_campaign COUNT [SEED]`.
 
 No run of a generated program may contradict what is proved or bounded, and every violation must
 replay. The runs have failing jobs, an advancing clock, imports, migrations and two processes.
@@ -15,14 +15,11 @@ import time
 import traceback
 from collections import Counter
 from functools import partial
-from pathlib import Path
 
-sys.path.extend(str(Path(__file__).parents[1] / name) for name in ("verify", "simulation"))
-
-from verdict_hidden_programs import generate_with_hidden_rows
-from verdict_requests import RequestTrial
-from verdict_trial import Trial
-from verdict_user_programs import generate_with_users
+from tests.compiler.verify.verdict_hidden_programs import generate_with_hidden_rows
+from tests.compiler.verify.verdict_requests import RequestTrial
+from tests.compiler.verify.verdict_trial import Trial
+from tests.compiler.verify.verdict_user_programs import generate_with_users
 
 TRIALS = (Trial, partial(Trial, generator=generate_with_users))
 

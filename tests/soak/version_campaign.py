@@ -7,17 +7,11 @@ import time
 import traceback
 from collections import Counter
 from contextlib import nullcontext
-from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "migrations", "model", "postgres")
-]
-
-from deploy_law import check_deploy_law
-from deployments import SIZES
-from history_law import check_history_law
-from postgres_server import PostgresServer
+from tests.runtime.migrations.deploy_law import check_deploy_law
+from tests.runtime.migrations.deployments import SIZES
+from tests.runtime.migrations.history_law import check_history_law
+from tests.support.postgres import PostgresServer
 
 
 def main():

@@ -9,15 +9,9 @@ import sys
 import time
 import traceback
 from collections import Counter
-from pathlib import Path
 
-sys.path += [
-    str(Path(__file__).resolve().parents[1] / name)
-    for name in ("", "workflows", "migrations", "model", "etcd", "postgres", "simulation")
-]
-
-from step_law import check_step_law
-from workflow_law import LAW_BACKENDS, check_law
+from tests.runtime.workflows.step_law import check_step_law
+from tests.runtime.workflows.workflow_law import LAW_BACKENDS, check_law
 
 
 def failing_seeds(backend, options):

@@ -11,7 +11,9 @@ from pathlib import Path
 
 import pytest
 
-FILE = Path(__file__).with_name("durations.txt")
+from tests.support.paths import TESTS
+
+FILE = TESTS / "durations.txt"
 HEADER = "# CPU seconds of the costlier test cases. `make durations` writes this file.\n"
 LISTED_SECONDS = 0.1
 BUDGET_SECONDS = 650

@@ -26,7 +26,8 @@ from typing import Any, Self
 
 import psycopg
 import pytest
-from ports import free_port
+
+from tests.support.ports import free_port
 
 USER = "soma"
 """Owns the databases of the tests, and has no other privilege."""

@@ -8,7 +8,8 @@ from collections import defaultdict
 from hashlib import sha256
 
 import pytest
-from durations import Recorder, read_durations, slow_cases
+
+from tests.support.durations import Recorder, read_durations, slow_cases
 
 SLOW_FIXTURES = {"postgres_server", "run_module"}
 """A test that uses one of these is slow without a mark."""

@@ -5,7 +5,7 @@ A transaction reads through a `Reader`, which records what it has read, and buff
 to anyone once the ticket is durable.
 
 Reads are synchronous. A backend that does not have the data at hand raises `NotFetched`; the caller
-waits for the fetch and repeats the read. `tests/backends/test_store_conformance.py` is the
+waits for the fetch and repeats the read. `tests/backends/stores/test_store_conformance.py` is the
 specification.
 
 A backend inherits `StoreOf` with its own table and reader classes. Other code uses the aliases at

@@ -1,6 +1,6 @@
 """The table of scalar types, which the compiler and the runtime both read.
 
-`tests/values/test_scalars.py` runs the samples of every entry through every consumer.
+`tests/runtime/values/test_scalars.py` runs the samples of every entry through every consumer.
 """
 
 from __future__ import annotations

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from machines import Network, small_disk
-from processes import Cluster, build
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster_unit"))  # the authority
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cli"))  # the payment provider
+from tests.backends.cluster.machines import Network, small_disk
+from tests.backends.cluster.processes import Cluster, build
 
 PROGRAM = """
 cell Notes {

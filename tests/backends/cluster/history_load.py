@@ -18,10 +18,16 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from history_operations import EPOCH, FieldFilter, Operations, Told, keep, wrong_with
-from processes import Node, until
-
 from somart.sim.history_file import FAIL, OK, UNKNOWN
+from tests.backends.cluster.history_operations import (
+    EPOCH,
+    FieldFilter,
+    Operations,
+    Told,
+    keep,
+    wrong_with,
+)
+from tests.backends.cluster.processes import Node, until
 
 CLIENTS = 6
 PATIENCE = (1.5, 6.0)

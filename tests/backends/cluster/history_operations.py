@@ -13,9 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from history_checker import find_history_violations
-
 from somart.sim.history_file import OK, UNKNOWN, CallHistory, HistoryCall, freeze, write_history
+from tests.system.simulation.history_checker import find_history_violations
 
 REGISTERS, BANK, LISTS, LIVES = "registers", "bank", "lists", "lifecycles"
 KINDS = (REGISTERS, BANK, LISTS, LIVES)

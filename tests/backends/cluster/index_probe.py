@@ -5,10 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from processes import Cluster, until
-from strong_faults import killed
-
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, until
+from tests.backends.cluster.strong_faults import killed
 
 SMALL_CACHE = ("--cache", "1MiB")
 """The options with which the slot and its indexes are on disk."""

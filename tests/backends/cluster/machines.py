@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from ipaddress import ip_address
 from pathlib import Path
 
-from processes import Node
+from tests.backends.cluster.processes import Node
 
 
 def run(*words: str) -> None:

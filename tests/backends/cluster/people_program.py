@@ -1,6 +1,6 @@
 """A program that copies personal data into each of the runtime's stores, and searches for it."""
 
-from processes import until
+from tests.backends.cluster.processes import until
 
 ERASED, KEPT = "erased-person", "kept-person"
 

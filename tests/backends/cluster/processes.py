@@ -20,13 +20,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import forked
-from manifests import with_edition
-from ports import free_port
-
 from somac.cli import run_command
 from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
 from somart.core.base.editions import LATEST
+from tests.support import forked
+from tests.support.manifests import with_edition
+from tests.support.ports import free_port
 
 WAIT_SECONDS = 60.0
 """Bounds what never comes: on a busy machine all takes its time."""

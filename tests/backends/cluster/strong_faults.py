@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from machines import Network, WallClock
-from processes import Cluster, Node, until
+from tests.backends.cluster.machines import Network, WallClock
+from tests.backends.cluster.processes import Cluster, Node, until
 
 PROGRAM = Path(__file__).parent / "strong_histories.cell"
 

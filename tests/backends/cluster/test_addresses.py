@@ -1,6 +1,6 @@
 """Real nodes behind NAT, on IPv6, and during the rotation of secrets and certificates.
 
-Host names whose addresses change are tested in `tests/deploy`.
+Host names whose addresses change are tested in `tests/compiler/deploy`.
 """
 
 from __future__ import annotations
@@ -10,9 +10,10 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
-from authority import Authority
-from machines import Network
-from processes import Cluster, Node, until
+
+from tests.backends.cluster.machines import Network
+from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster_unit.authority import Authority
 
 pytestmark = pytest.mark.slow
 

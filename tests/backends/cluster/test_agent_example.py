@@ -8,17 +8,18 @@ import runpy
 import shutil
 from contextlib import closing
 from http.server import ThreadingHTTPServer
-from pathlib import Path
 from threading import Event, Thread
 
 import pytest
-from browsers import NEEDED, opened_browser
 from playwright.sync_api import expect
-from processes import MANIFEST, Cluster, build, until
+
+from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "agent"
+EXAMPLE = ROOT / "examples" / "agent"
 WAIT_MS = 60_000
 SECOND_TURN = "The order arrived damaged, so I will refund it."
 

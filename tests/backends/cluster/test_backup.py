@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from processes import Cluster, Node, build, until
 
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
@@ -22,6 +21,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 ACCOUNTS = 20
 OPENING = 100

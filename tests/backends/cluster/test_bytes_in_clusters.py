@@ -6,7 +6,8 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from processes import Cluster, Node, build, until
+
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-import forked
 import pytest
-from authority import Authority
-from processes import Cluster, until
 
 from somart.core.protocols.wire.cluster_options import TlsFiles
+from tests.backends.cluster.processes import Cluster, until
+from tests.backends.cluster_unit.authority import Authority
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 

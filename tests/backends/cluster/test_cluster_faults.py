@@ -12,11 +12,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import forked
 import pytest
-from machines import Network, run
-from processes import Cluster, Node, until
-from soak_cases import ci_keeps
+
+from tests.backends.cluster.machines import Network, run
+from tests.backends.cluster.processes import Cluster, Node, until
+from tests.support import forked
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 

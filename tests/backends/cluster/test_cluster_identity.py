@@ -10,10 +10,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-import forked
 import pytest
-from processes import Answer, Cluster, Node, build, until
-from soak_cases import ci_keeps
+
+from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.support import forked
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 

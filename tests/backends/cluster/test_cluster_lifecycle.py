@@ -9,9 +9,10 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-import forked
 import pytest
-from processes import Cluster, Node, until
+
+from tests.backends.cluster.processes import Cluster, Node, until
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 

@@ -7,9 +7,10 @@ import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-import forked
 import pytest
-from processes import Cluster, Node, until
+
+from tests.backends.cluster.processes import Cluster, Node, until
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 

@@ -10,14 +10,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-import forked
 import pytest
-from processes import Cluster, Node, until
+
+from tests.backends.cluster.processes import Cluster, Node, until
+from tests.support import forked
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[[str], Cluster]
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "disaster-recovery.md"
+PAGE = ROOT / "docs" / "reference" / "disaster-recovery.md"
 
 
 def commands(title: str) -> list[str]:

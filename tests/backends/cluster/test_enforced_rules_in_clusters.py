@@ -3,11 +3,11 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from on_call_program import ON_CALL
-from people_program import post
-from processes import Cluster, build
 
 from somac.cli import run_command
+from tests.backends.cluster.on_call_program import ON_CALL
+from tests.backends.cluster.people_program import post
+from tests.backends.cluster.processes import Cluster, build
 
 pytestmark = [pytest.mark.slow, pytest.mark.soak]
 

@@ -1,10 +1,10 @@
 """`forget` and `soma purge`, judged by searching the bytes of every file."""
 
 import pytest
-from people_program import ERASED, KEPT, files_with, join, people, post
-from processes import Cluster, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.people_program import ERASED, KEPT, files_with, join, people, post
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from history_checker import find_history_violations
-from history_operations import (
+
+from somart.sim.history_file import FAIL, OK, UNKNOWN, read_history
+from tests.backends.cluster.history_operations import (
     EPOCH,
     FieldFilter,
     Operations,
@@ -19,8 +20,7 @@ from history_operations import (
     keep,
     wrong_with,
 )
-
-from somart.sim.history_file import FAIL, OK, UNKNOWN, read_history
+from tests.system.simulation.history_checker import find_history_violations
 
 CALLS = 2 * EPOCH
 

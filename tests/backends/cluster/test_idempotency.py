@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from processes import Answer, Cluster, Node, build, until
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -19,6 +18,7 @@ from somart.core.http.message import Request, Response
 from somart.core.model.slot_properties import SlotRules
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
 
 BANK = """
 cell Bank {

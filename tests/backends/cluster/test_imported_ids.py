@@ -1,9 +1,9 @@
 """The ids of a `strong` cell continue above imported ones, on one node and on three."""
 
 import pytest
-from processes import Cluster, build
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,13 @@ from pathlib import Path
 from threading import Barrier
 
 import pytest
-from processes import Cluster, Node, build, until
+
+from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "jobqueue" / "app.cell"
+EXAMPLE = ROOT / "examples" / "jobqueue" / "app.cell"
 JOBS = 20
 
 

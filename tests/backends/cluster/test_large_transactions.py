@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from processes import Cluster, Node, build, until
 
 from somart.core.base.limits import SMALLER_STEPS, STRONG_ROWS
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from processes import Cluster, build, until
+
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

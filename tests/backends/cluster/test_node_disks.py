@@ -10,8 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from machines import full
-from processes import Cluster, Node, build, until
+
+from tests.backends.cluster.machines import full
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -6,9 +6,10 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from processes import Cluster, Node, build, until
-from provider import provider
-from soak_cases import ci_keeps
+
+from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.compiler.cli.provider import provider
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,8 @@ import json
 from contextlib import closing, contextmanager
 
 import pytest
-from processes import Cluster, build
+
+from tests.backends.cluster.processes import Cluster, build
 
 pytestmark = pytest.mark.slow
 

@@ -3,7 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from processes import Cluster, build, until
+
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -1,9 +1,9 @@
 """Only a node that never had other members can lose its program's `scale`."""
 
 import pytest
-from processes import Cluster, build
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build
 
 pytestmark = pytest.mark.slow
 

@@ -8,13 +8,13 @@ import time
 from pathlib import Path
 
 import pytest
-from browsers import NEEDED, opened_browser
 from playwright.sync_api import expect
-from processes import Cluster, build, until
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 from somart.core.base.dashboard_token import dashboard_token
+from tests.backends.cluster.processes import Cluster, build, until
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 

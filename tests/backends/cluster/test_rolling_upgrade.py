@@ -8,8 +8,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from postgres_server import needs_postgres
-from processes import Answer, Cluster, Node, build, until
+
+from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.support.paths import TESTS
+from tests.support.postgres import needs_postgres
 
 OLD = """
 cell Bank {
@@ -68,7 +70,7 @@ def released(version: str, tmp_path: Path) -> Path:
     """Unpack `OLD` as a release built it, with that release's runtime."""
     folder = tmp_path / "released"
     folder.mkdir()
-    archive = Path(__file__).parents[1] / "released" / version / "package.tar.xz"
+    archive = TESTS / "released" / version / "package.tar.xz"
     subprocess.run(["tar", "-xJf", archive, "-C", folder], check=True)
     return folder
 

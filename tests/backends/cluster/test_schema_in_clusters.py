@@ -1,9 +1,9 @@
 """The stored schema on real nodes: refusal, renames node by node, and `soma migrate`."""
 
 import pytest
-from processes import Cluster, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build, until
 
 OLD = """
 cell type User { bio: String }

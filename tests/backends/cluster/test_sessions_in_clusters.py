@@ -4,10 +4,10 @@ import base64
 from functools import cache
 
 import pytest
-from processes import MANIFEST, Cluster, build, until
-from soak_cases import ci_keeps
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from processes import Answer, Cluster, Node, build, until
+
+from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 

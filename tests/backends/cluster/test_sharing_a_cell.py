@@ -3,9 +3,9 @@
 import shutil
 
 import pytest
-from processes import Cluster, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

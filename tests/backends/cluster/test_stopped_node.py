@@ -11,7 +11,8 @@ import time
 from pathlib import Path
 
 import pytest
-from processes import Cluster, Node, build, until
+
+from tests.backends.cluster.processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 

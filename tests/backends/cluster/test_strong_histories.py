@@ -13,10 +13,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from history_load import Load
-from machines import Network, full
-from processes import Cluster, Node, build
-from strong_faults import (
+
+from tests.backends.cluster.history_load import Load
+from tests.backends.cluster.machines import Network, full
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.backends.cluster.strong_faults import (
     PROGRAM,
     cut,
     killed,

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from conftest import MakeCluster
-from processes import until
+
+from tests.backends.cluster.conftest import MakeCluster
+from tests.backends.cluster.processes import until
 
 
 @pytest.mark.slow

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import cast
 
 import pytest
-from shells import Bystander
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
 from somart.cluster.engine import ClusterEngine
@@ -15,6 +14,7 @@ from somart.cluster.raft.proposal import Key, Row
 from somart.cluster.raft.service import ConsensusService
 from somart.cluster.strong.tables import StrongTables
 from somart.core.bus.program_fingerprint import difference, digests_of
+from tests.support.engine_shells import Bystander
 
 
 class Old(Cell):

@@ -6,8 +6,6 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from shells import Bystander
-
 from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler
 from somart.cluster.engine import ClusterEngine
 from somart.cluster.eventual.replica_state import SystemRows
@@ -16,6 +14,7 @@ from somart.core.base import limits
 from somart.core.model.program_spec import Prop, ScaleSpec, TransitionSpec
 from somart.core.protocols.wire.messages import Write
 from somart.core.values import Value
+from tests.support.engine_shells import Bystander
 
 
 class ManualClock:

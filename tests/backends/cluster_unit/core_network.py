@@ -14,9 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from cluster_cells import SHOP
 from msgspec import msgpack
-from shells import Bystander
 
 from somart import App, SomaError
 from somart.cluster.engine import ClusterEngine
@@ -30,6 +28,8 @@ from somart.core.protocols.wire.io_actions import Dial, DropLink, LogLine, Send,
 from somart.core.protocols.wire.messages import Message
 from somart.core.txn.program import ProgramSpec
 from somart.sim.disk import SimulatedDisk
+from tests.backends.cluster_unit.cluster_cells import SHOP
+from tests.support.engine_shells import Bystander
 
 START = 1_700_000_000_000
 _encode = msgpack.Encoder().encode

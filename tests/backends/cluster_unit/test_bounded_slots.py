@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from core_network import cluster
 
 from somart import Cell, ProgramSpec, SlotDecl, handler
 from somart.core.errors import SomaError
 from somart.core.model.program_spec import Prop, ScaleSpec
 from somart.core.values import Value
+from tests.backends.cluster_unit.core_network import cluster
 
 THREE = Prop("capacity", 3)
 

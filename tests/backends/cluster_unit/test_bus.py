@@ -7,14 +7,24 @@ import time
 import pytest
 import trio
 import trio.testing
-from bus_parts import SECRET, Memo, connect, hello, ignore, run, running_bus, stranger, until
-from ports import free_port
 
 from somart.core.bus.channel import LinkError
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
 from somart.core.protocols.wire.messages import Alive, Batch, Heartbeat, Status
 from somart.core.protocols.wire.transport_security import check_bus_security, is_loopback
+from tests.backends.cluster_unit.bus_parts import (
+    SECRET,
+    Memo,
+    connect,
+    hello,
+    ignore,
+    run,
+    running_bus,
+    stranger,
+    until,
+)
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 import trio
-from bus_parts import CONFIG, SECRET, Running, connect, hello, run, running_bus, until
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
 from somart.core.bus.channel import LinkError
@@ -19,6 +18,16 @@ from somart.core.errors import SomaError, type_error
 from somart.core.protocols.wire.handshake import Hello
 from somart.core.protocols.wire.messages import Handled, Message, Signal
 from somart.core.protocols.wire.transport_security import BusSecurity
+from tests.backends.cluster_unit.bus_parts import (
+    CONFIG,
+    SECRET,
+    Running,
+    connect,
+    hello,
+    run,
+    running_bus,
+    until,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import forked
 import pytest
+
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 

@@ -10,20 +10,6 @@ from pathlib import Path
 import pytest
 import trio
 import trio.lowlevel
-from authority import Authority
-from bus_parts import (
-    CONFIG,
-    SECRET,
-    Memo,
-    between,
-    connect,
-    hello,
-    ignore,
-    run,
-    running_bus,
-    stranger,
-    until,
-)
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -36,6 +22,20 @@ from somart.core.protocols.wire.log_throttle import INTERVAL_MS, LINES, RateLimi
 from somart.core.protocols.wire.messages import Handled, Heartbeat
 from somart.core.protocols.wire.secret_files import SecretFile
 from somart.core.protocols.wire.transport_security import BusSecurity, BusSecurityError, MutualTls
+from tests.backends.cluster_unit.authority import Authority
+from tests.backends.cluster_unit.bus_parts import (
+    CONFIG,
+    SECRET,
+    Memo,
+    between,
+    connect,
+    hello,
+    ignore,
+    run,
+    running_bus,
+    stranger,
+    until,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 import trio
-from bus_parts import SECRET, Memo, connect, hello, run, running_bus, until
 
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.io_actions import Send
@@ -23,6 +22,15 @@ from somart.core.protocols.wire.messages import (
 )
 from somart.core.protocols.wire.raft_messages import Append, Entry
 from somart.core.protocols.wire.traffic_tap import CONCEALED, TrafficWatchers, summarise
+from tests.backends.cluster_unit.bus_parts import (
+    SECRET,
+    Memo,
+    connect,
+    hello,
+    run,
+    running_bus,
+    until,
+)
 
 VERSION = VersionWire((1, 0, "a"))
 

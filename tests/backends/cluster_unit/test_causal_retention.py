@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from cluster_cells import CAUSAL_SHOP, SHOP
-from core_network import CoreNetwork, Host, cluster
 
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.txn.program import ProgramSpec
+from tests.backends.cluster_unit.cluster_cells import CAUSAL_SHOP, SHOP
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 STOCK = "Shop.stock"
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)

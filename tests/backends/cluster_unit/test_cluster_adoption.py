@@ -7,8 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_cells import SHOP, ManualClock, Node
-from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, StandaloneEngine, handler
 from somart.cluster.engine import ClusterEngine
@@ -16,6 +14,8 @@ from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.eventual.standalone_import import quarantine_database
 from somart.core.model.program_spec import Prop, ScaleSpec
 from somart.core.values import Value
+from tests.backends.cluster_unit.cluster_cells import SHOP, ManualClock, Node
+from tests.support.engine_shells import Bystander
 
 pytestmark = pytest.mark.slow
 KEYS = ("a", "b", "c")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from tiny_network import cluster
 
 from somart.cluster.membership.member_table import MemberDied
 from somart.core.node.options import make_parser
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.cluster_unit.tiny_network import cluster
 
 
 def test_scaling_keeps_counts_and_at_least_a_millisecond() -> None:

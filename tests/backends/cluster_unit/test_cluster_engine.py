@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 import trio
-from cluster_cells import ManualClock, Node
 
 from somart import SomaError
 from somart.cluster.eventual.replica_state import SystemRows
 from somart.core.protocols.wire.messages import Write
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
 
 
 def test_a_commit_creates_one_batch_with_one_timestamp_and_a_system_row(tmp_path: Path) -> None:

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
-from tiny_network import TinyNetwork, cluster
 
 from somart.cluster.membership.member_table import first_record
 from somart.cluster.membership.swim import Membership
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.handshake import Hello
 from somart.core.protocols.wire.messages import Join, MemberState
+from tests.backends.cluster_unit.tiny_network import TinyNetwork, cluster
 
 
 class _Still:

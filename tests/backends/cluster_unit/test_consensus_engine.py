@@ -13,8 +13,6 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from cluster_cells import ManualClock, Shop
-from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler
 from somart.cluster.engine import ClusterEngine
@@ -35,6 +33,8 @@ from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.raft_messages import Configuration
 from somart.core.txn.event_hub import Event
 from somart.core.values import Value
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Shop
+from tests.support.engine_shells import Bystander, InGoodStanding
 
 
 @handler("both", "key")

@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from cluster_cells import CAUSAL_SHOP
-from core_network import CoreNetwork, Host, cluster
 
 from somart import SomaError
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.messages import Message
+from tests.backends.cluster_unit.cluster_cells import CAUSAL_SHOP
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 
 def causal(size: int, seed: int = 1, config: ClusterConfig | None = None) -> CoreNetwork:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from cluster_cells import Shop
-from core_network import CoreNetwork, Host, cluster
 
 from somart import Cell, ProgramSpec, SomaError
 from somart.core.model.program_spec import ScaleSpec
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.messages import GetReply, Message, Values, VersionWire, Write
+from tests.backends.cluster_unit.cluster_cells import Shop
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 STOCK = "Shop.stock"
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from cluster_cells import BOARD, CAUSAL_SHOP, SHOP
-from core_network import CoreNetwork, Host, cluster
 
 from somart.cluster.eventual.replica_state import SystemRows
 from somart.cluster.replication.batch_log import STATE
@@ -15,6 +13,8 @@ from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.messages import VersionWire, Write
 from somart.core.txn.program import ProgramSpec
+from tests.backends.cluster_unit.cluster_cells import BOARD, CAUSAL_SHOP, SHOP
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)
 NOTES, STOCK = "Shop.notes", "Shop.stock"

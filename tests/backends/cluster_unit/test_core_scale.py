@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from cluster_cells import BOARD
-from core_network import cluster
 
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.cluster_unit.cluster_cells import BOARD
+from tests.backends.cluster_unit.core_network import cluster
 
 
 def rate_at_rest(size: int) -> tuple[float, float]:

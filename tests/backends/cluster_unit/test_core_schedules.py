@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from core_network import cluster
 
 from somart.cluster.replication.status import status_of
 from somart.cluster.replication.timer_owner import TimerOwnership
 from somart.core.protocols.wire.messages import TimerRan
+from tests.backends.cluster_unit.core_network import cluster
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ from functools import cache
 from random import Random
 
 import pytest
-from core_network import cluster
 from msgspec import structs
 
 from somac.codegen import generate, load_in_memory
@@ -20,6 +19,7 @@ from somart.core.protocols.wire.messages import Search, Values, ValuesReply
 from somart.core.storage.index_ranges import IndexUnusable, is_sortable, select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.value_codec import decode
+from tests.backends.cluster_unit.core_network import cluster
 
 ORDERS = "Shop.orders"
 TEXT = """

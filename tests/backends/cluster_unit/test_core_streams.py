@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from core_network import CoreNetwork, cluster
 
 from somart.core.protocols.wire.messages import Batch, Message
 from somart.core.storage.interface import RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import Transaction
+from tests.backends.cluster_unit.core_network import CoreNetwork, cluster
 
 
 def converge(net: CoreNetwork) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from core_network import CoreNetwork, Host, cluster
 
 from somart.cluster.replication.segment_digests import lacks
 from somart.core.protocols.conflict_resolution import HlcTimestamp
@@ -13,6 +12,7 @@ from somart.core.protocols.key_versions import Version
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.messages import Message, VersionWire, Write
 from somart.core.storage.rows import TableEntry
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 NOTES = "Shop.notes"
 

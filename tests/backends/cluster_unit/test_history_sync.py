@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 
 import msgspec
-from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -13,6 +12,7 @@ from somart import SomaError
 from somart.core.backends.history.history_rows import KEEP
 from somart.core.protocols.wire.messages import VersionWire, Write, _Message
 from somart.core.storage.entities import HistoryRecord
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
 
 NAMES = "abc"
 DEEDS = st.one_of(

@@ -8,7 +8,6 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from cluster_cells import ManualClock, Node
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -27,6 +26,7 @@ from somart.core.protocols.id_ranges import (
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.io_actions import Send
 from somart.core.protocols.wire.messages import IdBlock, IdRequest, Message
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
 
 COUNTER = "Shop.#next_id"
 

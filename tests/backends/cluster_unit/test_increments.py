@@ -7,8 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_cells import ManualClock
-from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load
@@ -16,8 +14,11 @@ from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.cluster.engine import ClusterEngine
 from somart.core.model.slot_properties import PLAIN
+from tests.backends.cluster_unit.cluster_cells import ManualClock
+from tests.support.engine_shells import Bystander
+from tests.support.paths import TESTS
 
-SOURCE = Path(__file__).parents[1] / "codegen" / "golden" / "tally.cell"
+SOURCE = TESTS / "compiler" / "codegen" / "golden" / "tally.cell"
 CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (
     ("hit", ("a",)),
     ("hit", ("a",)),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from tiny_network import BREAK_MS, Place, TinyNetwork, cluster
 
 from somart.cluster.membership.member_table import (
     MemberDied,
@@ -17,6 +16,7 @@ from somart.cluster.membership.member_table import (
     SuspicionRefuted,
 )
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.cluster_unit.tiny_network import BREAK_MS, Place, TinyNetwork, cluster
 
 SHORT = ClusterConfig(forget_ms=60_000)
 

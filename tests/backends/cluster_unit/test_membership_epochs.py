@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from tiny_network import TinyNetwork, cluster
 
 from somart.cluster.membership.member_table import (
     MemberDied,
@@ -12,6 +11,7 @@ from somart.cluster.membership.member_table import (
     Superseded,
 )
 from somart.core.protocols.wire.messages import Gossip
+from tests.backends.cluster_unit.tiny_network import TinyNetwork, cluster
 
 
 @pytest.mark.parametrize("after", [10, 5_000, 40_000])

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from tiny_network import Place, TinyNetwork
 
 from somart.cluster.membership.member_table import RingChanged
 from somart.core.protocols.hash_ring import HashRing
+from tests.backends.cluster_unit.tiny_network import Place, TinyNetwork
 
 
 def _fault(net: TinyNetwork, places: list[Place]) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from tiny_network import cluster
 
 from somart.cluster.membership.member_table import MemberDied, MemberSuspected
+from tests.backends.cluster_unit.tiny_network import cluster
 
 pytestmark = pytest.mark.slow
 

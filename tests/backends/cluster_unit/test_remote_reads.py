@@ -9,8 +9,6 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from cluster_cells import ManualClock, Node
-from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, std
 from somart.cluster.engine import ClusterEngine
@@ -19,6 +17,8 @@ from somart.core.base import limits
 from somart.core.model.program_spec import ScaleSpec
 from somart.core.protocols.wire.messages import Write
 from somart.core.values import Value
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.support.engine_shells import Bystander
 
 STOCK = "Shop.stock"
 

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -16,6 +15,7 @@ from somart.cluster.eventual.version_table import fingerprint
 from somart.core.protocols.conflict_resolution import HlcTimestamp
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.messages import VersionWire, Write
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
 
 NOTES, STOCK, BRIEF, TRAIL = "Shop.notes", "Shop.stock", "Shop.brief", "Shop.trail#log"
 

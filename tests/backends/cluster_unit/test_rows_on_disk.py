@@ -7,10 +7,10 @@ from random import Random
 from typing import Any
 
 import pytest
-from cluster_cells import ManualClock, Node
 
 from somart.core.backends.tables.durable_table import StoredTable
 from somart.core.base import limits
+from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
 
 NO_CACHE = 1
 KEYS = ("a", "b", "c", "d")

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
-from core_network import CoreNetwork, cluster
 
 from somart.cluster.replication import segment_handoff, status
 from somart.cluster.replication.status import status_of
 from somart.core.protocols.conflict_resolution import BEGINNING
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.cluster_unit.core_network import CoreNetwork, cluster
 
 STOCK = "Shop.stock"
 Forget = Callable[[str, list[str]], int]

@@ -9,10 +9,10 @@ from copy import deepcopy
 from typing import Any
 
 import pytest
-from cluster_cells import CAUSAL_SHOP, LEDGER
-from core_network import CoreNetwork, Host, cluster
 
 from somart.core.protocols.id_ranges import REGION_FIRST
+from tests.backends.cluster_unit.cluster_cells import CAUSAL_SHOP, LEDGER
+from tests.backends.cluster_unit.core_network import CoreNetwork, Host, cluster
 
 Copy = dict[str, dict[Any, Any]]
 

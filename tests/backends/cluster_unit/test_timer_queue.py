@@ -9,11 +9,11 @@ from types import FrameType
 from typing import Any
 
 import pytest
-from core_network import cluster
 from hypothesis import given
 from hypothesis import strategies as st
 
 from somart.cluster.timer_queue import NEVER, TimerQueue
+from tests.backends.cluster_unit.core_network import cluster
 
 
 @pytest.mark.slow

@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from cluster_cells import Node
-from test_consensus_engine import Bank, Solo, solo
 
 from somart import SomaError, handler
 from somart.cluster.raft.keepalive import KEEPALIVE_ROWS
@@ -15,6 +13,8 @@ from somart.core.errors import TOO_LARGE
 from somart.core.http.response_builder import error_reply
 from somart.core.protocols.wire.raft_messages import Heartbeat
 from somart.core.values import Value
+from tests.backends.cluster_unit.cluster_cells import Node
+from tests.backends.cluster_unit.test_consensus_engine import Bank, Solo, solo
 
 
 @handler("fill", "count")

@@ -9,7 +9,6 @@ from typing import Any
 
 import apsw
 import pytest
-from cluster_cells import SHOP, ManualClock, Node
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -31,6 +30,7 @@ from somart.core.protocols.wire.messages import VersionWire, Write
 from somart.sim.disk import SimulatedDisk
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
+from tests.backends.cluster_unit.cluster_cells import SHOP, ManualClock, Node
 
 NOTES, BRIEF, STOCK, TRAIL = "Shop.notes", "Shop.brief", "Shop.stock", "Shop.trail#log"
 KEYS = ["", ":", "!", "a\0b", "é", "😀", "__x", "key7834", "key8413", *"abcdefgh"]

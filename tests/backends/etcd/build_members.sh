@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds members of etcd that the system has no package of, for tests/etcd: from their Go modules.
+# Builds members of etcd that the system has no package of, for tests/backends/etcd: from their Go modules.
 #     build_members.sh [VERSION …]      for instance v3.5.21; each lies in ~/.cache/soma-tests then
 set -euo pipefail
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/soma-tests

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-from etcd_apps import bank
-from etcd_members import Members
 
 from somart import ProgramSpec
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
+from tests.backends.etcd.etcd_apps import bank
+from tests.backends.etcd.etcd_members import Members
 
 
 @pytest.fixture(scope="session")

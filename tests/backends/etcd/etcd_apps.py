@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import trio
-from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -25,8 +24,8 @@ from somart.core.base.editions import LATEST
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.engine import EtcdBackend
 from somart.etcd.transaction_order import EtcdTimeouts
+from tests.support.engine_shells import Bystander
 
-ROOT = Path(__file__).resolve().parents[2]
 _prefixes = itertools.count(1)
 
 BANK = """

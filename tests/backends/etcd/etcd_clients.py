@@ -9,13 +9,13 @@ from random import Random
 from typing import Any
 
 import trio
-from etcd_apps import Node
-from history_checker import find_history_violations
 
 from somart import SomaError
 from somart.core.errors import CONFLICT, NO_QUORUM
 from somart.core.errors import UNKNOWN as NOBODY_KNOWS
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, freeze
+from tests.backends.etcd.etcd_apps import Node
+from tests.system.simulation.history_checker import find_history_violations
 
 REGISTERS, STORE, LISTS, LIVES = "registers", "store", "list transactions", "lifecycles"
 INITIAL: dict[str, Any] = {REGISTERS: 0, STORE: (), LISTS: None, LIVES: "new"}

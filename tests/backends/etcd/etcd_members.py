@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from ports import free_port
+
+from tests.support.ports import free_port
 
 MEMBER_SECONDS = "240"
 _PAUSE = threading.Event()  # never set

@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from etcd_apps import nodes, run, until
-from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
 from somart.cluster.bootstrap import BootError, ClusterNode
@@ -18,6 +16,8 @@ from somart.core.errors import NO_QUORUM
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.core.node.options import ServeOptions
 from somart.etcd.client import EtcdClient, EtcdError, to_wire
+from tests.backends.etcd.etcd_apps import nodes, run, until
+from tests.backends.etcd.etcd_members import Members, needs_etcd
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -1,10 +1,10 @@
 """A backup of a node does not contain what etcd stores, and says so."""
 
 import pytest
-from etcd_members import needs_etcd
-from processes import PACKAGE, Cluster, build
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import PACKAGE, Cluster, build
+from tests.backends.etcd.etcd_members import needs_etcd
 
 SOURCE = """cell A {
     memory { m: Map<String, Int> [persistent] }

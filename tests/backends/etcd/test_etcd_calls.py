@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections import Counter
 from pathlib import Path
 
 import pytest
-from etcd_members import Members, needs_etcd
-from test_etcd_clusters import MANIFEST, Served
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cli"))
-
-from provider import provider
+from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.backends.etcd.test_etcd_clusters import MANIFEST, Served
+from tests.compiler.cli.provider import provider
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

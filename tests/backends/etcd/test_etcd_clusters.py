@@ -16,11 +16,12 @@ from typing import Any
 
 import pytest
 import trio
-from etcd_apps import ROOT, Node, nodes, run, until
-from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import UNKNOWN
+from tests.backends.etcd.etcd_apps import Node, nodes, run, until
+from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.support.paths import TESTS
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 _PAUSE = threading.Event()  # never set
@@ -161,7 +162,7 @@ class Served:
 
 
 def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, three: Members) -> None:
-    source = (ROOT / "tests" / "programs" / "pricing" / "app.cell").read_text("utf-8")
+    source = (TESTS / "programs" / "pricing" / "app.cell").read_text("utf-8")
     (tmp_path / "app.cell").write_text(source, encoding="utf-8")
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
     found: list[Served] = []

@@ -10,9 +10,6 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from etcd_apps import Node, fresh_prefix, nodes, program, run, until
-from etcd_members import Members, needs_etcd
-from on_call_program import ON_CALL, reject_one_of_each_pair
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import DEPOSED, NO_QUORUM, TYPE, UNKNOWN
@@ -20,6 +17,9 @@ from somart.core.jobs.timers import TICK, Tick
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.client import EtcdClient, from_wire, to_wire
 from somart.etcd.transaction_order import EtcdTimeouts
+from tests.backends.cluster.on_call_program import ON_CALL, reject_one_of_each_pair
+from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, program, run, until
+from tests.backends.etcd.etcd_members import Members, needs_etcd
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -9,12 +9,13 @@ from typing import Any
 
 import pytest
 import trio
-from etcd_apps import ROOT, NodesRunner, nodes, program, run
-from etcd_members import Members, needs_etcd
 
 from somart import App, ProgramSpec, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import NO_QUORUM
+from tests.backends.etcd.etcd_apps import NodesRunner, nodes, program, run
+from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.support.paths import TESTS
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -65,8 +66,8 @@ def example(request: pytest.FixtureRequest) -> str:
 def example_of(name: str, folder: Path) -> ProgramSpec:
     """A compiled example."""
     if name != "scaled":
-        return program(ROOT / "tests" / "programs" / name / "app.cell", edition=None)
-    source = (ROOT / "tests" / "programs" / "inventory" / "app.cell").read_text("utf-8")
+        return program(TESTS / "programs" / name / "app.cell", edition=None)
+    source = (TESTS / "programs" / "inventory" / "app.cell").read_text("utf-8")
     assert source.count("    state order {") == 1
     file = folder / "scaled.cell"
     file.write_text(source.replace("    state order {", SCALE + "    state order {"), "utf-8")

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 import trio
-from etcd_apps import fresh_prefix, nodes, program, run, until
-from etcd_clients import Clients
-from etcd_members import Members, needs_etcd
 
 from somart.etcd.transaction_order import EtcdTimeouts
+from tests.backends.etcd.etcd_apps import fresh_prefix, nodes, program, run, until
+from tests.backends.etcd.etcd_clients import Clients
+from tests.backends.etcd.etcd_members import Members, needs_etcd
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 import trio
-from etcd_apps import Node, nodes, run
-from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import NO_QUORUM, UNKNOWN
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.client import EtcdClient, to_wire
+from tests.backends.etcd.etcd_apps import Node, nodes, run
+from tests.backends.etcd.etcd_members import Members, needs_etcd
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

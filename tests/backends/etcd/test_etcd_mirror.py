@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
-from fake_etcd import FakeEtcd, wire
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -22,6 +21,7 @@ from somart.etcd.mirror import (
     TxnResult,
     size_limit_violation,
 )
+from tests.backends.etcd.fake_etcd import FakeEtcd, wire
 
 PREFIX = "/soma/made/"
 FEW = settings(max_examples=60, deadline=None)

@@ -1,6 +1,6 @@
 """Behavior that differs between etcd versions, tested on each installed version.
 
-`tests/etcd/build_members.sh` builds the versions that the system does not package.
+`tests/backends/etcd/build_members.sh` builds the versions that the system does not package.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 import trio
-from etcd_apps import Node, fresh_prefix, nodes, run
-from etcd_members import ETCD, Members
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import NO_QUORUM
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd import connection
 from somart.etcd.client import EtcdClient, EtcdError, to_wire
+from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, run
+from tests.backends.etcd.etcd_members import ETCD, Members
 
 BUILT = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "soma-tests"
 FOUND = [program for program in (ETCD, *map(str, sorted(BUILT.glob("etcd-*/etcd")))) if program]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 import trio
-from etcd_apps import nodes, program, run
 
 from somart.core.jobs.dispatcher import JobDispatcher
+from tests.backends.etcd.etcd_apps import nodes, program, run
 
 pytestmark = pytest.mark.slow
 

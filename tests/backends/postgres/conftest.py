@@ -1,16 +1,11 @@
-"""Makes the harnesses of real nodes, of the documentation and of certificates importable."""
+"""Fixtures that count a node's statements and turn off its read plans."""
 
-import sys
 from collections import Counter
-from pathlib import Path
 
 import pytest
 import trio
 
 from somart.core.base import limits
-
-TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / name) for name in ("check", "cluster", "cluster_unit", "docs", "etcd")]
 
 
 @pytest.fixture

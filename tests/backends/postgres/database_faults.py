@@ -14,17 +14,21 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from faulty_proxy import CUTS, Fault, Proxy, before_response
-from history_load import Load
-from history_operations import wrong_with
-from index_probe import cluster_mismatches, fill_probes, patient_caller, with_probes
-from postgres_server import PASSWORD, PostgresServer, database_name, url_of, wait_until
-from postgres_setups import ReplicatedServer
-from processes import PACKAGE, Cluster, Node, build
-from strong_faults import PROGRAM, killed, others, stopped
-
 from somac.cli import run_command
 from somart.core.node.database_url import VARIABLE
+from tests.backends.cluster.history_load import Load
+from tests.backends.cluster.history_operations import wrong_with
+from tests.backends.cluster.index_probe import (
+    cluster_mismatches,
+    fill_probes,
+    patient_caller,
+    with_probes,
+)
+from tests.backends.cluster.processes import PACKAGE, Cluster, Node, build
+from tests.backends.cluster.strong_faults import PROGRAM, killed, others, stopped
+from tests.backends.postgres.faulty_proxy import CUTS, Fault, Proxy, before_response
+from tests.backends.postgres.postgres_setups import ReplicatedServer
+from tests.support.postgres import PASSWORD, PostgresServer, database_name, url_of, wait_until
 
 CALLS = 40
 """The successful calls that a fault lasts."""

@@ -9,8 +9,8 @@ import re
 import sys
 from pathlib import Path
 
-import forked
-from postgres_server import wait_until
+from tests.support import forked
+from tests.support.postgres import wait_until
 
 STOREFRONT = Path(__file__).with_name("storefront.cell")
 

@@ -11,9 +11,10 @@ from typing import Self
 
 import psycopg
 import pytest
-from authority import Authority
-from ports import free_port
-from postgres_server import (
+
+from tests.backends.cluster_unit.authority import Authority
+from tests.support.ports import free_port
+from tests.support.postgres import (
     PASSWORD,
     USER,
     Daemon,

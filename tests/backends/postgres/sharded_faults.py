@@ -14,16 +14,21 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import forked
-from database_faults import CALLS, pause_node, record, start_nodes, switch_version
-from faulty_proxy import Link, Proxy
-from history_load import Load
-from index_probe import fill_probes, patient_caller
-from postgres_server import PostgresServer, database_name, url_of, wait_until
-from processes import Cluster, Node
-from strong_faults import killed, others
-
 from somart.core.node.database_url import VARIABLE
+from tests.backends.cluster.history_load import Load
+from tests.backends.cluster.index_probe import fill_probes, patient_caller
+from tests.backends.cluster.processes import Cluster, Node
+from tests.backends.cluster.strong_faults import killed, others
+from tests.backends.postgres.database_faults import (
+    CALLS,
+    pause_node,
+    record,
+    start_nodes,
+    switch_version,
+)
+from tests.backends.postgres.faulty_proxy import Link, Proxy
+from tests.support import forked
+from tests.support.postgres import PostgresServer, database_name, url_of, wait_until
 
 STEPS = {
     "lock": rb"soma\.lock_batch",

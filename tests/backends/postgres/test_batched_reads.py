@@ -5,11 +5,11 @@ from __future__ import annotations
 from random import Random
 
 import pytest
-from sharded_nodes import compiled, node, run, sql
 
 from somart import App, SomaError
 from somart.core.base import limits
 from somart.postgres.store.fetcher import Fetcher
+from tests.backends.postgres.sharded_nodes import compiled, node, run, sql
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

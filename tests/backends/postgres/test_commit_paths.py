@@ -8,14 +8,14 @@ from random import Random
 import psycopg
 import pytest
 import trio
-from faulty_proxy import CUTS, Proxy
-from postgres_server import database_name, url_of
-from postgres_setups import pgbouncer
-from test_postgres_store import counted, node, run, sql, together, until
 
 from somart import SomaError
 from somart.postgres.store.batch import Batch
 from somart.postgres.store.committer import Committer
+from tests.backends.postgres.faulty_proxy import CUTS, Proxy
+from tests.backends.postgres.postgres_setups import pgbouncer
+from tests.backends.postgres.test_postgres_store import counted, node, run, sql, together, until
+from tests.support.postgres import database_name, url_of
 
 pytestmark = pytest.mark.slow
 

@@ -5,8 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
+
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.ports import free_port
 
 PROGRAM = """
 cell Desk {

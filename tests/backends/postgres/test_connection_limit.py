@@ -5,15 +5,15 @@ from contextlib import asynccontextmanager
 import psycopg
 import pytest
 import trio
-from node_processes import NodeProcess
-from postgres_server import USER, PostgresServer
-from sharded_nodes import node, run, sql, traffic, until
 
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import CONNECTIONS_VARIABLE, DatabaseUrl
 from somart.postgres.store.connection import Connection, Pool, Statement
 from somart.postgres.store.connection_limit import Use
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import node, run, sql, traffic, until
+from tests.support.postgres import USER, PostgresServer
 
 pytestmark = pytest.mark.slow
 

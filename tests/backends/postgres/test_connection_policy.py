@@ -3,13 +3,13 @@
 import psycopg
 import pytest
 import trio
-from node_processes import NodeProcess
-from postgres_server import PostgresServer, wait_until
 
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.catalog import install_schema
 from somart.postgres.store.connection import DatabaseError, Pool, Statement, connect
 from somart.postgres.store.leadership import Leadership
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import PostgresServer, wait_until
 
 pytestmark = pytest.mark.slow
 SLEEPING = (

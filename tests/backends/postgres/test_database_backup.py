@@ -13,19 +13,20 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from postgres_server import PASSWORD
-from processes import MANIFEST, Cluster, build, until
-from soak_cases import ci_keeps
 
 from somac.cli import run_command
 from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
 from somart.postgres.store.conversion import StoredRow, due_row, served_row
+from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.support.paths import TESTS
+from tests.support.postgres import PASSWORD
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
-RELEASED = Path(__file__).resolve().parents[1] / "released" / "v0.1.0" / "data"
+RELEASED = TESTS / "released" / "v0.1.0" / "data"
 HOUR = 3_600_000
 SOURCE = """
 cell Shop {

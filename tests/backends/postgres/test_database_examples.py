@@ -8,18 +8,19 @@ from itertools import cycle
 
 import pytest
 import trio
-from etcd_apps import ROOT, NodesRunner, program
-from test_docs import Shell, type_pages
 
 from somart import App
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.store import PostgresStore
+from tests.backends.etcd.etcd_apps import NodesRunner, program
+from tests.project.docs.test_docs import Shell, type_pages
+from tests.support.paths import ROOT, TESTS
 
 pytestmark = pytest.mark.slow
 
 EXAMPLES = sorted(
     path.parent.name
-    for path in (ROOT / "tests" / "programs").glob("*/app.cell")
+    for path in (TESTS / "programs").glob("*/app.cell")
     if re.search(r"^\s*scale \{", path.read_text("utf-8"), re.MULTILINE)
 )
 
@@ -27,7 +28,7 @@ EXAMPLES = sorted(
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_the_example_tests_pass_on_postgres(name, database_url):
     spec, out = (
-        program(ROOT / "tests" / "programs" / name / "app.cell", edition=None),
+        program(TESTS / "programs" / name / "app.cell", edition=None),
         io.StringIO(),
     )
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from database_faults import (
+
+from tests.backends.cluster.index_probe import fill_probes, patient_caller
+from tests.backends.cluster.processes import Cluster
+from tests.backends.postgres.database_faults import (
     FAULTS,
     PLANTED_BUGS,
     Deployment,
@@ -16,11 +19,9 @@ from database_faults import (
     start_nodes,
     violations,
 )
-from index_probe import fill_probes, patient_caller
-from postgres_server import PostgresServer, database_name, url_of
-from postgres_setups import pgbouncer, require_tls
-from processes import Cluster
-from sharded_faults import SHARDED_FAULTS, sharded_deployment
+from tests.backends.postgres.postgres_setups import pgbouncer, require_tls
+from tests.backends.postgres.sharded_faults import SHARDED_FAULTS, sharded_deployment
+from tests.support.postgres import PostgresServer, database_name, url_of
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,6 @@ from random import Random
 
 import pytest
 import trio
-from node_processes import NodeProcess
-from postgres_server import PASSWORD, PROGRAMS, PostgresServer, database_name, url_of, wait_until
-from sharded_nodes import BANK, compiled, eventually, keys_of, node, resharding, run, sql, until
 
 from somac.cli import run_command
 from somart import SomaError
@@ -16,6 +13,26 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.lifespan import storage_of
 from somart.postgres.sharded.backup import database_snapshot
 from somart.postgres.store.connection import connect
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import (
+    BANK,
+    compiled,
+    eventually,
+    keys_of,
+    node,
+    resharding,
+    run,
+    sql,
+    until,
+)
+from tests.support.postgres import (
+    PASSWORD,
+    PROGRAMS,
+    PostgresServer,
+    database_name,
+    url_of,
+    wait_until,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from node_processes import NodeProcess
-from people_program import ERASED, KEPT, people
-from postgres_server import database_name, wait_until
 
 from somac.cli import run_command
+from tests.backends.cluster.people_program import ERASED, KEPT, people
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import database_name, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,21 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 import pytest
-from database_faults import MANIFEST, start_nodes
-from faulty_proxy import CUTS, Proxy, before_response, delay_request, truncate_request
-from ports import free_port
-from postgres_server import (
+
+from somart import SomaError
+from somart.core.node.database_url import VARIABLE, DatabaseUrl
+from somart.postgres.store.connection import connect
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.backends.postgres.database_faults import MANIFEST, start_nodes
+from tests.backends.postgres.faulty_proxy import (
+    CUTS,
+    Proxy,
+    before_response,
+    delay_request,
+    truncate_request,
+)
+from tests.support.ports import free_port
+from tests.support.postgres import (
     PASSWORD,
     USER,
     PostgresServer,
@@ -18,11 +29,6 @@ from postgres_server import (
     url_of,
     wait_until,
 )
-from processes import Cluster, Node, build
-
-from somart import SomaError
-from somart.core.node.database_url import VARIABLE, DatabaseUrl
-from somart.postgres.store.connection import connect
 
 pytestmark = pytest.mark.slow
 

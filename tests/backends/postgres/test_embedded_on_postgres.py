@@ -6,9 +6,6 @@ from dataclasses import replace
 from functools import partial
 
 import pytest
-from node_processes import STOREFRONT
-from ports import free_port
-from postgres_server import PASSWORD, url_of, wait_until
 
 from somac.cli.compile_cache import load_compiled
 from somart import SomaError
@@ -17,6 +14,9 @@ from somart.core.base import limits
 from somart.core.executor.admin.node_overview import machine_summaries
 from somart.core.txn.transaction import fetched
 from somart.embedded import open_app
+from tests.backends.postgres.node_processes import STOREFRONT
+from tests.support.ports import free_port
+from tests.support.postgres import PASSWORD, url_of, wait_until
 
 pytestmark = pytest.mark.slow
 

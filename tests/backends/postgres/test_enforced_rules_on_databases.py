@@ -1,8 +1,9 @@
 """Enforced rules on one database and on three, with concurrent calls to two nodes."""
 
 import pytest
-from on_call_program import ON_CALL, reject_one_of_each_pair
-from sharded_nodes import node, run
+
+from tests.backends.cluster.on_call_program import ON_CALL, reject_one_of_each_pair
+from tests.backends.postgres.sharded_nodes import node, run
 
 pytestmark = pytest.mark.slow
 

@@ -3,11 +3,11 @@
 import psycopg
 import pytest
 import trio
-from postgres_server import PostgresServer
-from sharded_nodes import eventually, node, run, until
 
 from somart.core.base import limits
 from somart.core.txn.event_hub import GAP, Event, EventHub
+from tests.backends.postgres.sharded_nodes import eventually, node, run, until
+from tests.support.postgres import PostgresServer
 
 BIDS = """cell Bank {
     scale { replicas: 2, shard: bids }

@@ -13,8 +13,6 @@ from time import monotonic
 
 import pytest
 import trio
-from etcd_apps import until
-from postgres_server import PostgresServer, needs_postgres
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -38,6 +36,8 @@ from somart.postgres.peers import network, outgoing
 from somart.postgres.peers.contention import HOT_SECONDS, Affinity, Contention
 from somart.postgres.peers.incoming import ForwardedRequest
 from somart.postgres.store.receipts import Receipts
+from tests.backends.etcd.etcd_apps import until
+from tests.support.postgres import PostgresServer, needs_postgres
 
 pytestmark = [pytest.mark.slow, needs_postgres]
 

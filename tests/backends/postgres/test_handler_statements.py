@@ -4,9 +4,6 @@ from contextlib import nullcontext
 
 import pytest
 import trio
-from postgres_server import url_of
-from postgres_setups import pgbouncer
-from sharded_nodes import node, run, sql
 from trio.testing import wait_all_tasks_blocked
 
 from somart import SomaError
@@ -18,6 +15,9 @@ from somart.postgres.store.lanes import Timings
 from somart.postgres.store.statements import expressions
 from somart.postgres.store.statements.sender import Sender
 from somart.postgres.store.statements.tables import FetchedRows
+from tests.backends.postgres.postgres_setups import pgbouncer
+from tests.backends.postgres.sharded_nodes import node, run, sql
+from tests.support.postgres import url_of
 
 pytestmark = pytest.mark.slow
 

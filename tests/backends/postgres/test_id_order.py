@@ -8,15 +8,15 @@ from random import Random
 from threading import Event, Thread
 
 import pytest
-import sharded_nodes
-from node_processes import NodeProcess
-from postgres_server import wait_until
-from test_postgres_store import SCALE, node, run, sql, together
 
 from somart import SomaError
 from somart.core.base import limits
 from somart.postgres.store.connection import Connection
 from somart.postgres.store.ids import Draw, IdCounter
+from tests.backends.postgres import sharded_nodes
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.test_postgres_store import SCALE, node, run, sql, together
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

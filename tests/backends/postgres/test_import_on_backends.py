@@ -3,11 +3,11 @@
 from contextlib import ExitStack
 
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
-from postgres_server import PASSWORD
 
 from somac.cli import run_command
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.ports import free_port
+from tests.support.postgres import PASSWORD
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from node_processes import NodeProcess
-from postgres_server import wait_until
 
 from somart.core.base import limits
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

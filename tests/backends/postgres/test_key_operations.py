@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 import trio
-from sharded_nodes import node, run
 
 from somart.core.context.call_context import Identity
 from somart.core.txn import transaction
 from somart.postgres.store.fetcher import Fetcher
+from tests.backends.postgres.sharded_nodes import node, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

@@ -5,15 +5,16 @@ import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 
-import browsers
 import httpx
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
-from postgres_server import wait_until
-from processes import build
 
-pytestmark = [pytest.mark.slow, browsers.NEEDED]
+from tests.backends.cluster.processes import build
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
+
+pytestmark = [pytest.mark.slow, NEEDED]
 
 SOURCE = """
 cell type Claims { email: String? }
@@ -122,7 +123,7 @@ def test_chromium_logs_in_unless_the_flow_is_altered(site):
         return page.inner_text("body"), page.request.get(f"{site.origin}/me").status
 
     requested = []
-    with browsers.opened_browser() as browser:
+    with opened_browser() as browser:
         for changes, expected in [
             ({}, '"email": "ann@example.org"'),
             ({"state": "other"}, "state is unknown"),

@@ -9,12 +9,12 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from node_processes import NodeProcess
-from postgres_server import PASSWORD, wait_until
 from wsproto import ConnectionType, WSConnection, events
 
 from somac.cli import run_command
 from somart.core.base import limits
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import PASSWORD, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -8,11 +8,11 @@ import tomllib
 from itertools import pairwise
 
 import pytest
-from node_processes import STOREFRONT, NodeProcess
-from ports import free_port
-from postgres_server import PASSWORD, PostgresServer, url_of, wait_until
 
 from somac.cli import run_command, serve_reload
+from tests.backends.postgres.node_processes import STOREFRONT, NodeProcess
+from tests.support.ports import free_port
+from tests.support.postgres import PASSWORD, PostgresServer, url_of, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -5,11 +5,11 @@ import re
 from contextlib import ExitStack, contextmanager
 
 import pytest
-from node_processes import NodeProcess
-from people_program import ERASED, KEPT
-from postgres_server import database_name, wait_until
 
 from somac.cli import run_command
+from tests.backends.cluster.people_program import ERASED, KEPT
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import database_name, wait_until
 
 pytestmark = pytest.mark.slow
 

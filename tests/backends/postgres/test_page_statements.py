@@ -4,12 +4,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
-from pathlib import Path
 
 import httpx
 import pytest
-from ports import free_port
-from postgres_server import wait_until
 
 from somac.cli.compile_cache import load_compiled
 from somart.core.base import limits
@@ -17,10 +14,10 @@ from somart.core.txn.sessions import REVOCATIONS
 from somart.postgres.store.connection import Connection, Execute
 from somart.postgres.store.reader import PostgresReader
 from somart.postgres.store.statements.sender import Sender
-
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/model"))
-from laws.nodes import SourceNode  # noqa: E402
+from tests.support.paths import ROOT
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
+from tests.system.model.laws.nodes import SourceNode
 
 pytestmark = pytest.mark.slow
 

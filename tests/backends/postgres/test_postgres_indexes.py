@@ -4,7 +4,6 @@ from contextlib import nullcontext
 from functools import partial
 
 import pytest
-from test_postgres_store import QUERIES, ROWS, counted, node, run, sql
 
 from somart.core.base import limits
 from somart.core.storage.cursor import Cursor, count
@@ -16,6 +15,7 @@ from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from somart.postgres.store.fetcher import Fetcher
 from somart.postgres.store.index_maintenance import IndexMaintenance
 from somart.postgres.store.reader import PostgresReader
+from tests.backends.postgres.test_postgres_store import QUERIES, ROWS, counted, node, run, sql
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,6 @@ import psycopg
 import pytest
 import trio
 import trio.testing
-from sharded_nodes import Node, compiled, node, run, sql
-from test_postgres_store import counted, together
 
 from somart import App, SomaError
 from somart.core.base import limits
@@ -22,6 +20,8 @@ from somart.postgres.store.committer import Committer
 from somart.postgres.store.connection import COMMIT, Connection, Statement
 from somart.postgres.store.fetcher import Fetcher
 from somart.postgres.store.store import PostgresStore
+from tests.backends.postgres.sharded_nodes import Node, compiled, node, run, sql
+from tests.backends.postgres.test_postgres_store import counted, together
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

@@ -4,7 +4,8 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from node_processes import NodeProcess
+
+from tests.backends.postgres.node_processes import NodeProcess
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,6 @@ from math import inf
 from random import Random
 
 import pytest
-from sharded_nodes import node, run, sql
-from writing_loops import depot, random_loop
 
 from somart import SomaError
 from somart.core.base import limits
@@ -18,6 +16,8 @@ from somart.core.std import randomness
 from somart.core.txn import preempt, rehearsal
 from somart.core.txn.transaction import Transaction
 from somart.postgres.store.reader import PostgresPreview
+from tests.backends.postgres.sharded_nodes import node, run, sql
+from tests.backends.postgres.writing_loops import depot, random_loop
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

@@ -6,14 +6,14 @@ from contextlib import ExitStack, suppress
 
 import pytest
 import trio
-from postgres_server import PostgresServer
-from sharded_nodes import eventually, node, prepared, resharding, run, until
 
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.postgres.store.connection import Connection, DatabaseError
+from tests.backends.postgres.sharded_nodes import eventually, node, prepared, resharding, run, until
+from tests.support.postgres import PostgresServer
 
 pytestmark = pytest.mark.slow
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 
 import pytest
-from node_processes import NodeProcess
-from people_program import ERASED, KEPT, people
-from postgres_server import database_name, wait_until
-from sharded_nodes import keys_of, node, prepared, run
 
 from somac.cli import run_command
 from somart.core.migrations.runner import run_pending
+from tests.backends.cluster.people_program import ERASED, KEPT, people
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import keys_of, node, prepared, run
+from tests.support.postgres import database_name, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -6,17 +6,17 @@ import re
 from contextlib import ExitStack
 
 import pytest
-from etcd_apps import ROOT
-from node_processes import NodeProcess
-from postgres_server import wait_until
-from shard_programs import SHARDED
-from sharded_nodes import node, run, sql
 
 from somac.check.storage.shard_routing import ALL, NONE, ONE, routings
 from somac.cli import run_command
 from somac.load import load_text
 from somart.core.txn.cell import Cell
 from somart.postgres.sharded.reader import ShardedReader
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import node, run, sql
+from tests.compiler.check.shard_programs import SHARDED
+from tests.support.paths import ROOT
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

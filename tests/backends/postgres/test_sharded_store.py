@@ -7,15 +7,25 @@ import re
 import psycopg
 import pytest
 import trio
-from node_processes import NodeProcess
-from postgres_server import database_name
-from sharded_nodes import BANK, keys_of, node, prepared, resharding, run, sql, traffic, until
 
 from somac.cli import run_command
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.locks import table_lock
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import (
+    BANK,
+    keys_of,
+    node,
+    prepared,
+    resharding,
+    run,
+    sql,
+    traffic,
+    until,
+)
+from tests.support.postgres import database_name
 
 pytestmark = pytest.mark.slow
 

@@ -2,9 +2,6 @@
 
 import pytest
 import trio
-from node_processes import NodeProcess
-from postgres_server import database_name, wait_until
-from sharded_nodes import compiled
 from trio.testing import MockClock
 
 from somac.cli import run_command
@@ -15,6 +12,9 @@ from somart.core.base.loop_health import LoopHealth
 from somart.core.errors import CONFLICT, SomaError
 from somart.core.jobs.transactions import commit
 from somart.postgres.database_checks import per_process_warnings
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.backends.postgres.sharded_nodes import compiled
+from tests.support.postgres import database_name, wait_until
 
 SHOP = """
 cell type Order { item: String }

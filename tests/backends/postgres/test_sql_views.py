@@ -9,7 +9,6 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 import trio
-from postgres_server import PASSWORD, USER, database_name, url_of, wait_until
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -21,6 +20,7 @@ from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
 from somart.postgres.store import view_definitions, views
 from somart.postgres.store.store import PostgresStore
+from tests.support.postgres import PASSWORD, USER, database_name, url_of, wait_until
 
 SOURCE = """
 cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }

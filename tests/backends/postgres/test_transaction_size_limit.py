@@ -1,8 +1,9 @@
 """A transaction beyond the size limit gets 413 and writes nothing, but a migration is exempt."""
 
 import pytest
-from node_processes import NodeProcess
-from postgres_server import wait_until
+
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

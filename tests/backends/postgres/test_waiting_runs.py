@@ -1,7 +1,8 @@
 """Runs that wait cost nothing to the writes that do not concern them."""
 
 import pytest
-from sharded_nodes import node, run
+
+from tests.backends.postgres.sharded_nodes import node, run
 
 pytestmark = pytest.mark.slow
 

@@ -16,14 +16,14 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
-from postgres_server import PASSWORD, database_name, url_of, wait_until
-from processes import build
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Request, TextMessage
 
 from somac.cli.commands import invoke
+from tests.backends.cluster.processes import build
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.ports import free_port
+from tests.support.postgres import PASSWORD, database_name, url_of, wait_until
 
 pytestmark = [
     pytest.mark.slow,

@@ -6,11 +6,10 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from history_clients import Clients
-from service_cluster import Node, World
-
 from somart.cluster.raft.core import RaftConfig
 from somart.cluster.raft.service import ServiceConfig
+from tests.backends.raft.history_clients import Clients
+from tests.backends.raft.service_cluster import Node, World
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 CONFIG = ServiceConfig(

@@ -6,13 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from history_checker import find_history_violations
-from service_cluster import Node, World
-
 from somart.cluster.raft.proposal import Key, Proposal, Row, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall
+from tests.backends.raft.service_cluster import Node, World
+from tests.system.simulation.history_checker import find_history_violations
 
 REGISTERS, SETS, STORE, LIVES = "registers", "key sets", "store", "lifecycles"
 LISTS = "lists"

@@ -7,11 +7,6 @@ from random import Random
 from typing import Any
 
 import msgspec
-from fault_plan import CONFIG, LEASES, RAFT, examine
-from power_loss import lose_power
-from raft_scenarios import retrace
-from service_cluster import DiskRows, MemoryTables
-from state_reference import compare
 
 from somart.cluster.raft import replicated_state as state_module
 from somart.cluster.raft.core import HardState, Raft, RaftOutput, bootstrap
@@ -33,6 +28,11 @@ from somart.core.protocols.wire.raft_messages import (
     VoteReply,
     VoteRequest,
 )
+from tests.backends.raft.fault_plan import CONFIG, LEASES, RAFT, examine
+from tests.backends.raft.power_loss import lose_power
+from tests.backends.raft.raft_scenarios import retrace
+from tests.backends.raft.service_cluster import DiskRows, MemoryTables
+from tests.backends.raft.state_reference import compare
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 NAMES = ("a", "b", "c")

@@ -9,15 +9,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 import msgspec
-from fault_plan import CONFIG, NAMES, RAFT, power_loss, settle
-from history_clients import Clients
-from power_disk import power_disks
-from service_cluster import MemoryTables, Node, World
 
 from somart.cluster.raft.log_storage import load
 from somart.cluster.raft.proposal import unpack
 from somart.cluster.raft.replicated_state import ReplicatedState
 from somart.core.protocols.wire.raft_messages import Entry
+from tests.backends.raft.fault_plan import CONFIG, NAMES, RAFT, power_loss, settle
+from tests.backends.raft.history_clients import Clients
+from tests.backends.raft.power_disk import power_disks
+from tests.backends.raft.service_cluster import MemoryTables, Node, World
 
 
 @dataclass

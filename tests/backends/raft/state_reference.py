@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections import deque
 from random import Random
 
-from service_cluster import MemoryTables
-
 from somart.cluster.raft import replicated_state as module
 from somart.cluster.raft.proposal import Command, IdRange, Key, Proposal, Row, TransactionId
 from somart.cluster.raft.replicated_state import ReplicatedState
 from somart.core.jobs.timers import Tick
+from tests.backends.raft.service_cluster import MemoryTables
 
 NAMES: tuple[Key, ...] = ("k", "l", "m")
 TABLES = ("t", "u")

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from mutant_detectors import HUNTS
-from mutants import MUTANTS
+
+from tests.backends.raft.mutant_detectors import HUNTS
+from tests.backends.raft.mutants import MUTANTS
 
 
 @pytest.mark.parametrize("name", HUNTS)

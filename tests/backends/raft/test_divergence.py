@@ -5,12 +5,12 @@ from __future__ import annotations
 from copy import deepcopy
 
 import pytest
-from service_cluster import Node, World
 
 from somart.cluster.raft.errors import ConsensusFailure
 from somart.cluster.raft.log_storage import CHANGES, LOG, META, DamagedLog
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ServiceConfig
+from tests.backends.raft.service_cluster import Node, World
 
 NAMES = ("a", "b", "c")
 LONG_LOG = ServiceConfig()

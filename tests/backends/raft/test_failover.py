@@ -6,13 +6,13 @@ It is 2 s by default and 0.5 s with the fast profile, whatever the timing and ho
 from __future__ import annotations
 
 import pytest
-from service_cluster import World
 
 from somac.manifest import PROFILES
 from somart.cluster.node_assembly import raft_config
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.raft.service_cluster import World
 
 NAMES = ("a", "b", "c", "d", "e")
 DEATHS = 100

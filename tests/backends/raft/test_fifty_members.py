@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from fault_plan import agree
-from history_clients import Clients
-from service_cluster import World
 
 from somart.cluster.raft.core import RaftConfig
 from somart.cluster.raft.service import ServiceConfig
 from somart.sim.history_file import FAIL, OK
+from tests.backends.raft.fault_plan import agree
+from tests.backends.raft.history_clients import Clients
+from tests.backends.raft.service_cluster import World
 
 NAMES = tuple(f"n{number:02}" for number in range(50))
 

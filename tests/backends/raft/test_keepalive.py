@@ -6,13 +6,13 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from service_cluster import World
 
 from somart.cluster.raft.core import RaftConfig
 from somart.cluster.raft.proposal import Proposal, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ProposalTooLarge, ServiceConfig
 from somart.core.protocols.wire.raft_messages import Heartbeat, HeartbeatReply, SnapshotReply
+from tests.backends.raft.service_cluster import World
 
 CONFIG = ServiceConfig(entry_bytes=10_000, resend_step_bytes=1_000, command_bytes=50_000)
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from raft_cluster import Cluster
+
+from tests.backends.raft.raft_cluster import Cluster
 
 NAMES = ("a", "b", "c", "d", "e")
 

@@ -9,7 +9,8 @@ import os
 from pathlib import Path
 
 import pytest
-from raft_scenarios import retrace
+
+from tests.backends.raft.raft_scenarios import retrace
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 

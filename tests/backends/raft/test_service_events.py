@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from service_cluster import World
 
 from somart.cluster.raft.proposal import Emitted, Proposal, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
+from tests.backends.raft.service_cluster import World
 
 WHOLE_LOG = ServiceConfig(log_entries=100_000, timeout_ms=400)
 """No snapshots: who gets one has missed events, as if it had been away. Clients are impatient, so

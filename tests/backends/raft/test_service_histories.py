@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from fault_plan import LEASES, examine
-from history_checker import find_history_violations
-from power_loss import lose_power
 
 from somart.sim.history_file import read_history, write_history
+from tests.backends.raft.fault_plan import LEASES, examine
+from tests.backends.raft.power_loss import lose_power
+from tests.system.simulation.history_checker import find_history_violations
 
 SEEDS = 50
 POWER_LOSSES = 30

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from service_cluster import World
 
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
+from tests.backends.raft.service_cluster import World
 
 ACCOUNTS = tuple(f"k{number}" for number in range(5))
 Answers = dict[int, CommandOutcome | ConsensusFailure]

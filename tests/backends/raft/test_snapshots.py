@@ -6,8 +6,6 @@ import msgspec
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from mutant_detectors import chunk_upto, lead, member, turn
-from service_cluster import MemoryTables, World
 
 from somart.cluster.raft.follower_progress import MAX_INFLIGHT_CHUNKS
 from somart.cluster.raft.replicated_state import RevisionChange
@@ -21,6 +19,8 @@ from somart.core.protocols.wire.raft_messages import (
     SnapshotChunk,
     SnapshotReply,
 )
+from tests.backends.raft.mutant_detectors import chunk_upto, lead, member, turn
+from tests.backends.raft.service_cluster import MemoryTables, World
 
 texts = st.text(max_size=40) | st.sampled_from(["x" * size for size in (31, 32, 255, 256)])
 keys = st.text(max_size=40) | st.integers(1, 1 << 40)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from state_reference import compare
 
 from somart.cluster.raft import replicated_state
 from somart.cluster.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
 from somart.cluster.raft.replicated_state import ReplicatedState
 from somart.cluster.strong.tables import StrongTables
 from somart.core.backends.tables.table import Table
+from tests.backends.raft.state_reference import compare
 
 
 @pytest.mark.parametrize("window", [1, 5, 40])

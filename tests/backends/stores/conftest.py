@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "etcd"))
-
-from engine_hosts import Host, embedded, of_three, on_etcd, on_postgres, remote, standalone
-from etcd_apps import program
-from etcd_members import ETCD, Members
-
 from somart import ProgramSpec
+from tests.backends.etcd.etcd_apps import program
+from tests.backends.etcd.etcd_members import ETCD, Members
+from tests.backends.stores.engine_hosts import (
+    Host,
+    embedded,
+    of_three,
+    on_etcd,
+    on_postgres,
+    remote,
+    standalone,
+)
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,6 @@ from pathlib import Path
 from unittest.mock import patch
 
 import trio
-from etcd_apps import until
 
 from somart import App, ProgramSpec
 from somart.cluster.bootstrap import ClusterNode
@@ -20,6 +19,7 @@ from somart.core.node.single_node import NodeAddresses
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.cluster_options import ClusterOptions
 from somart.core.protocols.wire.transport_security import BusSecurity
+from tests.backends.etcd.etcd_apps import until
 
 CONFIG = ClusterConfig(election_ms=300, dial_first_ms=5, dial_most_ms=50)
 AUTOPILOT_MS = 20

@@ -10,11 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import trio
-from embedded_cluster import CONFIG, embedded_nodes
-from etcd_apps import nodes
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
-from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
 from somart.cluster.engine import ClusterEngine
@@ -26,6 +21,11 @@ from somart.core.node.single_node import NodeAddresses
 from somart.core.protocols.wire.clocks import SystemClock
 from somart.core.txn.event_hub import Event
 from somart.postgres.database_node import DatabaseSettings, store_of
+from tests.backends.etcd.etcd_apps import nodes
+from tests.backends.stores.embedded_cluster import CONFIG, embedded_nodes
+from tests.support.engine_shells import Bystander
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 import trio
-from engine_hosts import on_disk, run, standalone
-from etcd_apps import program
 
 from somart import SomaError
+from tests.backends.etcd.etcd_apps import program
+from tests.backends.stores.engine_hosts import on_disk, run, standalone
 
 pytestmark = pytest.mark.slow
 

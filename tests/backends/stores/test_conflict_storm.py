@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 import trio
-from engine_hosts import Calls, Heard, Host, of_three, on_etcd, run
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import CONFLICT
+from tests.backends.stores.engine_hosts import Calls, Heard, Host, of_three, on_etcd, run
 
 pytestmark = pytest.mark.slow
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 import trio
-from engine_hosts import Calls, Host, run
-from etcd_apps import until
 
 from somart import ProgramSpec, SomaError
+from tests.backends.etcd.etcd_apps import until
+from tests.backends.stores.engine_hosts import Calls, Host, run
 
 pytestmark = pytest.mark.slow
 

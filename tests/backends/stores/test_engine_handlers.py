@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import pytest
 import trio
-from engine_hosts import Calls, Heard, Host, remote, run
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import REQUIRE_FAILED
+from tests.backends.stores.engine_hosts import Calls, Heard, Host, remote, run
 
 pytestmark = pytest.mark.slow
 

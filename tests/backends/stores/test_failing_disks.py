@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from failing_disks import FailingDisk, broken, failing_disk, full, healthy
 
 from somart import (
     App,
@@ -23,6 +22,7 @@ from somart import (
     handler,
 )
 from somart.core.values import Value
+from tests.backends.stores.failing_disks import FailingDisk, broken, failing_disk, full, healthy
 
 
 class Book(Cell):

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from engine_hosts import Calls, Host, run
 
 from somart import App, ProgramSpec
 from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.operator_actions import manual_transition
+from tests.backends.stores.engine_hosts import Calls, Host, run
 
 QUICK, HELPED = "abcde", "fghij"
 

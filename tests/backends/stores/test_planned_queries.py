@@ -6,9 +6,6 @@ from inspect import isawaitable
 from random import Random
 
 import pytest
-from engine_hosts import run, standalone
-from random_pipelines import ENDS, FORMS, REPORTS, WORDS, Query, program_text
-from test_store_conformance import BACKENDS, host_of
 
 from somac.check.storage.query_costs import cost_verdicts
 from somac.codegen import generate, load_in_memory
@@ -22,6 +19,16 @@ from somart.core.model.query_plan import Plan
 from somart.core.storage.index_ranges import IndexUnusable
 from somart.core.txn.slot_queries import SlotQueries
 from somart.core.txn.transaction import CURRENT, Transaction
+from tests.backends.stores.engine_hosts import run, standalone
+from tests.backends.stores.test_store_conformance import BACKENDS, host_of
+from tests.system.simulation.random_pipelines import (
+    ENDS,
+    FORMS,
+    REPORTS,
+    WORDS,
+    Query,
+    program_text,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from engine_hosts import run, standalone
-from etcd_apps import program
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
@@ -17,6 +15,8 @@ from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import UNKNOWN
 from somart.core.http.progress_follower import ProgressFollower
 from somart.core.txn.progress_log import Source, stream_id
+from tests.backends.etcd.etcd_apps import program
+from tests.backends.stores.engine_hosts import run, standalone
 
 
 @pytest.fixture(scope="module")

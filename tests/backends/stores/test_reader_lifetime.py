@@ -3,13 +3,13 @@
 import gc
 
 import pytest
-from engine_hosts import on_postgres, run
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.postgres.store.reader import PostgresReader
+from tests.backends.stores.engine_hosts import on_postgres, run
 
 SOURCE = """cell Shop {
     memory { rows: Map<String, Int> [persistent] }

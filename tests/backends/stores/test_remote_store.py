@@ -9,8 +9,6 @@ from random import Random
 import pytest
 import trio
 import trio.testing
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -21,6 +19,8 @@ from somart.core.executor.admin.entity_view import describe_entity
 from somart.core.executor.admin.node_overview import state_of
 from somart.core.txn.transaction import fetched
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 SOURCE = """cell Bank {
     memory {

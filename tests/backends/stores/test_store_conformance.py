@@ -11,8 +11,6 @@ from random import Random
 
 import pytest
 import trio
-from engine_hosts import embedded, of_three, on_disk, on_etcd, on_postgres, remote, standalone
-from etcd_apps import until
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -27,6 +25,16 @@ from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
+from tests.backends.etcd.etcd_apps import until
+from tests.backends.stores.engine_hosts import (
+    embedded,
+    of_three,
+    on_disk,
+    on_etcd,
+    on_postgres,
+    remote,
+    standalone,
+)
 
 pytestmark = pytest.mark.slow
 

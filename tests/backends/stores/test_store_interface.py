@@ -3,13 +3,13 @@
 from inspect import getmembers, isfunction
 
 import pytest
-from remote_store import RemoteStore
 
 from somart.cluster.engine import ClusterEngine
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.storage.interface import StoreOf
 from somart.postgres.sharded.store import ShardedStore
 from somart.postgres.store.store import PostgresStore
+from tests.system.simulation.remote_store import RemoteStore
 
 
 @pytest.mark.parametrize(

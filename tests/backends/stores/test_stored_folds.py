@@ -5,9 +5,6 @@ from random import Random
 
 import pytest
 import trio
-from engine_hosts import run
-from test_planned_queries import call, loaded
-from test_store_conformance import BACKENDS, host_of
 
 from somac.codegen import generate, load_in_memory
 from somac.manifest import Manifest
@@ -16,6 +13,9 @@ from somart.core.storage import index_expressions
 from somart.core.storage.indexes import Index, index_of
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
+from tests.backends.stores.engine_hosts import run
+from tests.backends.stores.test_planned_queries import call, loaded
+from tests.backends.stores.test_store_conformance import BACKENDS, host_of
 
 pytestmark = pytest.mark.slow
 

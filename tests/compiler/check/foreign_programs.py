@@ -7,8 +7,6 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from checked_programs import app_of
-
 from somac.autofix import apply_edits, token_fixes
 from somac.check import check
 from somac.frontend.diagnostics import Diagnostic, Severity
@@ -18,6 +16,7 @@ from somac.manifest import Manifest
 from somart import SomaError
 from somart.core.base.editions import LATEST
 from somart.core.values.json_codec import to_json
+from tests.compiler.check.checked_programs import app_of
 
 ARGUMENTS = {"a": 2, "b": 3, "xs": [1, 2, 3], "m": {"k": 7}}
 AROUND = (

@@ -4,7 +4,6 @@ import inspect
 from unittest.mock import Mock
 
 import pytest
-from checked_programs import app_of, errors
 
 from somac.check.names.argument_counts import METHODS
 from somac.codegen.lowering.cell_operations import ARGUMENT_COUNTS as CONTEXT_CALLS
@@ -13,6 +12,7 @@ from somac.frontend.slot_operations import OPERATIONS
 from somart import std
 from somart.core.errors import SomaError
 from somart.core.ops import method
+from tests.compiler.check.checked_programs import app_of, errors
 
 ROWS = [{"a": 2, "b": 1}, {"a": 1, "b": 2}]
 

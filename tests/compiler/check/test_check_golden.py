@@ -25,21 +25,21 @@ MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
 # An oversized file, an unreadable file, an import, and the codes that only `verify` reports.
 NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "W286", "A412"}
 NOT_IN_A_TEXT |= {"E005", "A438"}  # only in edition 2028: see test_traps.py
-NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/modules
-NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/policies
+NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/compiler/modules
+NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/runtime/policies
 NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
 NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
-NOT_IN_A_TEXT |= {"W471"}  # see tests/plan
+NOT_IN_A_TEXT |= {"W471"}  # see tests/compiler/plan
 NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A481"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E462", "A463", "A464", "A465", "A466"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268", "A269"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A467", "A468", "A469", "A483", "A484", "A485"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A486", "A487", "A488", "A489", "A490", "A491"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A492", "A510", "W430", "W431", "E433"), "2028")
-NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/modules/test_import_order.py
-NOT_IN_A_TEXT |= {"W447"}  # see tests/cli/test_test_helpers.py
+NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
+NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NEED_AN_EDITION |= dict.fromkeys(("A496", "A497", "A498", "A499", "A500", "A501"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")

@@ -11,8 +11,8 @@ from somac.frontend import limits
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 BUDGET_CALLS = 72_000
 """About 18 ms. Calls are counted because a time would depend on the machine and its load."""
 

@@ -1,12 +1,12 @@
 """Record types, optional types and defaults. Names that are not types are only documentation."""
 
 import pytest
-from checked_programs import app_of, errors, findings
 
 from somac.load import load_text
 from somac.reports.describe import describe
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
+from tests.compiler.check.checked_programs import app_of, errors, findings
 
 ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
 

@@ -1,8 +1,6 @@
 """Record literals, indexing, constants, qualified calls, lambdas and list patterns."""
 
 import pytest
-from checked_programs import app_of, errors
-from module_printer import print_module
 
 from somac.formatter import format_text
 from somac.frontend.parser import parse
@@ -10,6 +8,8 @@ from somac.frontend.source import Source
 from somac.load import load_text
 from somart import SomaError
 from somart.core.base.editions import LATEST
+from tests.compiler.check.checked_programs import app_of, errors
+from tests.support.module_printer import print_module
 
 PROGRAM = """const MAX = 3
 const LABEL = "max {MAX} {name}"

@@ -7,7 +7,11 @@ import re
 from pathlib import Path
 
 import pytest
-from foreign_programs import (
+
+from somac.frontend.foreign_syntax import Hint, code_only, hints
+from somac.load import load_text
+from somart.core.base.editions import LATEST
+from tests.compiler.check.foreign_programs import (
     SERVICE,
     SHOP,
     USERS,
@@ -18,10 +22,7 @@ from foreign_programs import (
     result,
     summary,
 )
-
-from somac.frontend.foreign_syntax import Hint, code_only, hints
-from somac.load import load_text
-from somart.core.base.editions import LATEST
+from tests.support.paths import ROOT
 
 HABITS = Path(__file__).parent / "habits.txt"
 CASES = read_cases(HABITS)
@@ -82,7 +83,7 @@ def test_a_list_or_map_can_be_a_default(params: str) -> None:
 @pytest.mark.slow
 def test_line_patterns_do_not_match_valid_programs() -> None:
     patterns = [h.pattern for h in hints().values() if h.pattern and not (h.at_error or h.code)]
-    for path in (Path(__file__).parents[2] / "examples").rglob("*.cell"):
+    for path in (ROOT / "examples").rglob("*.cell"):
         code = code_only(path.read_text("utf-8"))
         code = re.sub(r"(?m)^\s*let\s*[(\[][^=]*=", "", code)  # the matcher exempts destructuring
         assert [p for p in patterns if re.search(p, code, re.MULTILINE)] == [], path

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import random
-from pathlib import Path
 
 import pytest
 
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
+from tests.support.paths import ROOT
 
 FOREIGN = (
     "def class function fn struct enum if elif else for while do end then case switch match try "
@@ -18,7 +18,7 @@ FOREIGN = (
 )
 WORDS = FOREIGN.split()
 LAYOUT = ["\n", "\n", "\n", "\n    ", "\n  ", "}", "{", "(", ")"] * 3
-PROGRAMS = sorted((Path(__file__).parents[2] / "examples").rglob("*.cell"))
+PROGRAMS = sorted((ROOT / "examples").rglob("*.cell"))
 
 
 def words(rng: random.Random, most: int) -> str:

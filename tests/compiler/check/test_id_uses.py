@@ -1,7 +1,8 @@
 """Warnings about code that expects ids to follow time or to stay small."""
 
 import pytest
-from checked_programs import findings
+
+from tests.compiler.check.checked_programs import findings
 
 ADD = "let id = next_id()  tickets.set(id, { id, created: now_ms(), parent: 0 })"
 

@@ -1,13 +1,13 @@
 """Telling misspellings from user-defined words."""
 
 import pytest
-from checked_programs import errors
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.check.storage.slot_properties import BUILT_IN
 from somac.cli.commands import invoke
 from somac.frontend.spelling import edit_distance, misspelt
+from tests.compiler.check.checked_programs import errors
 
 PROPERTIES = [info.name for info in BUILT_IN]
 OWN_WORDS = """

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from checked_programs import app_of, errors
-
 from somac.frontend.lexer import SECTION_WORDS
+from tests.compiler.check.checked_programs import app_of, errors
 
 
 def test_contextual_keywords_are_valid_identifiers() -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from checked_programs import findings
+
+from tests.compiler.check.checked_programs import findings
 
 CELL = """
 cell A {{

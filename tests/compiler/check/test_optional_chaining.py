@@ -1,10 +1,10 @@
 """Advice A347: `?.` does not skip a missing value."""
 
 import pytest
-from checked_programs import app_of, findings
 
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
+from tests.compiler.check.checked_programs import app_of, findings
 
 CELL = """
 cell A {{

@@ -1,7 +1,6 @@
 """A top-level `scale` reaches every cell, and `check` reports a cell that stays on its node."""
 
 import pytest
-from checked_programs import compiled, errors, findings
 from somart.backends.placement import database_scale
 from somart.schema.model import schema_of
 
@@ -13,6 +12,7 @@ from somac.formatter import format_text
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.schema.scale_changes import scale_changes
+from tests.compiler.check.checked_programs import compiled, errors, findings
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 ORDERS = "memory { orders: Map<Int, Int> [persistent] } on buy(n: Int) { orders.set(n, n) }"

@@ -6,9 +6,9 @@ import json
 import re
 
 import pytest
-from shard_programs import SHARDED
 
 from somac.cli import run_command
+from tests.compiler.check.shard_programs import SHARDED
 
 HANDLERS = re.findall(r"on ((?:none|one|several|all)_\w+)", SHARDED)
 SMALL = """cell A {

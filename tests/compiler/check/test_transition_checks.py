@@ -1,9 +1,9 @@
 """Transitions that `check` rejects, and those that it must accept."""
 
 import pytest
-from checked_programs import app_of, errors, findings
 
 from somart.core.errors import SomaError
+from tests.compiler.check.checked_programs import app_of, errors, findings
 
 TWO = (
     "state payment { initial: open open -> paid open -> cancelled }"

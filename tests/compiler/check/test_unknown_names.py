@@ -3,10 +3,10 @@
 from io import StringIO
 
 import pytest
-from checked_programs import app_of, compiled, errors
 
 from somart.cell_tests.runner import run_tests
 from somart.core.errors import SomaError
+from tests.compiler.check.checked_programs import app_of, compiled, errors
 
 IN_A_HANDLER = {
     "require": "require adminn else forbidden",

@@ -1,7 +1,6 @@
 """The checker and the runtime agree on which state machines a restart resets."""
 
 import pytest
-from checked_programs import findings
 
 from somac.check.state_machines.volatile_state_machines import volatile_machines
 from somac.codegen.generate import generate
@@ -12,6 +11,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.txn.entity_state_machine import volatile_machines as forgotten_at_run_time
+from tests.compiler.check.checked_programs import findings
 
 MACHINE = "state m { initial: a a -> b }"
 

@@ -8,13 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-import forked
 import pytest
-from manifests import with_edition
 
 from somart.core.base.editions import LATEST
+from tests.support import forked
+from tests.support.manifests import with_edition
 
-ROOT = Path(__file__).resolve().parents[2]
 Soma = Callable[..., "Done"]
 
 

@@ -14,9 +14,10 @@ from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
-import forked
+from tests.support import forked
+from tests.support.paths import ROOT
 
-RUNTIME = Path(__file__).resolve().parents[2] / "somart"
+RUNTIME = ROOT / "somart"
 START_SECONDS = 60
 LISTENING = re.compile(r"listening on (http://[^\s/]+)")
 

@@ -10,10 +10,11 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
-from browsers import NEEDED, opened_browser
 from playwright.sync_api import Browser, Page, Response
-from servers import Server
-from web_program import SECONDS, wall
+
+from tests.compiler.cli.servers import Server
+from tests.compiler.cli.web_program import SECONDS, wall
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 ASK = """async ([url, asked]) => {

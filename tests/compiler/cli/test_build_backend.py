@@ -6,10 +6,10 @@ import sys
 from functools import partial
 
 import pytest
-from postgres_server import wait_until
-from servers import Server, python_module
 
 from somac.codegen.runtime_vendoring import vendor_runtime
+from tests.compiler.cli.servers import Server, python_module
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

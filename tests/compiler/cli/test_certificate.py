@@ -10,10 +10,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from servers import Server, python_module
 
 from somac.cli import run_command
 from somart.core.base.build_certificate import digest, mismatch, seal, seal_certificate
+from tests.compiler.cli.servers import Server, python_module
 
 WAY_OUT = "run `soma build` again, or start with --unverified"
 SOURCE = 'cell A { memory { kept: Map [persistent] } on f() { "fine" } }'

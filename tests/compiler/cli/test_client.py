@@ -12,10 +12,10 @@ from types import ModuleType
 
 import pytest
 import trio
-from servers import Server, python_module
 
 from somac.cli import run_command
 from somart.core.http.auth.api_keys import add_to_file, new_key
+from tests.compiler.cli.servers import Server, python_module
 
 SHOP = """
 cell type Line { sku: String  count: Int }

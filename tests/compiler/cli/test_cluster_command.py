@@ -10,7 +10,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import forked
 import pytest
 
 from somac.cli import run_command
@@ -19,6 +18,7 @@ from somart.core.protocols.wire.messages import Traffic
 from somart.operator_commands import bus_client
 from somart.operator_commands.cluster import health_summary
 from somart.operator_commands.terminal import BROKEN_PIPE
+from tests.support import forked
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 

@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TextIO
 
 import pytest
-from postgres_server import wait_until
+
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -12,11 +12,12 @@ from urllib.request import urlopen
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from browsers import NEEDED, opened_browser
-from hour_ago import MARKUP, live_an_hour_ago, write_program
 from playwright.sync_api import Browser, Page, expect
-from ports import free_port
-from servers import Server
+
+from tests.compiler.cli.hour_ago import MARKUP, live_an_hour_ago, write_program
+from tests.compiler.cli.servers import Server
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.slow, NEEDED]
 SERVE = [sys.executable, "-m", "somac", "serve", "queue.cell"]

@@ -6,7 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from servers import Server
+
+from tests.compiler.cli.servers import Server
 
 
 @pytest.mark.slow

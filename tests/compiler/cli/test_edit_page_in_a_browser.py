@@ -4,8 +4,9 @@ import sys
 
 import httpx
 import pytest
-from browsers import NEEDED, opened_browser
-from servers import Server
+
+from tests.compiler.cli.servers import Server
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 PROGRAM = '''

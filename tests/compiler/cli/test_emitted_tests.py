@@ -12,8 +12,9 @@ import pytest
 
 from somac.cli.trace_replay import built, journey, walk
 from somart.core.errors import SomaError
+from tests.support.paths import ROOT
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = ROOT / "examples"
 QUEUE = """\
 cell Queue {
     memory { tries: Map<String, Int> }

@@ -3,9 +3,10 @@
 import json
 
 import pytest
-from node_processes import NodeProcess
-from postgres_server import wait_until
-from sentry_receiver import TRACKING, SentryReceiver
+
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import wait_until
+from tests.support.sentry_receiver import TRACKING, SentryReceiver
 
 pytestmark = pytest.mark.slow
 

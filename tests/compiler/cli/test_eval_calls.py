@@ -4,10 +4,10 @@ import json
 import re
 
 import pytest
-from servers import Server, python_module
-from test_operator_access import bus_of
 
 from somac.cli import run_command
+from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.test_operator_access import bus_of
 
 pytestmark = pytest.mark.slow
 

@@ -8,9 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from browsers import NEEDED, opened_browser
 from playwright.sync_api import Page
-from servers import Server
+
+from tests.compiler.cli.servers import Server
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 PROGRAM = '''

@@ -4,15 +4,15 @@ import json
 import sys
 from pathlib import Path
 
-import browsers
 import httpx
 import pytest
-from servers import Server
 
 from somac.manifest import parse_manifest
 from somart.core.http.cors import CorsPolicy, PreflightLog
 from somart.core.http.frontend import has_hashed_name
 from somart.core.http.message import Request
+from tests.compiler.cli.servers import Server
+from tests.support.browser import NEEDED, opened_browser
 
 PROGRAM = """
 cell Cards {
@@ -107,11 +107,11 @@ def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
 
 
 @pytest.mark.slow
-@browsers.NEEDED
+@NEEDED
 def test_a_link_from_another_site_needs_one_more_click(project, tmp_path):
     server = Server(SERVE, tmp_path, tmp_path / "data")
     try:
-        with browsers.opened_browser() as browser:
+        with opened_browser() as browser:
             page = browser.new_page()
             page.goto(f"{server.url}/boards/7")
             page.evaluate("fetch('/login', { method: 'POST' })")

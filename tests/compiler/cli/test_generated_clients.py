@@ -9,7 +9,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from servers import Server
+
+from tests.compiler.cli.servers import Server
 
 pytestmark = pytest.mark.slow
 

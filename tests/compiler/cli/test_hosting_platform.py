@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import httpx
 import pytest
-from ports import free_port
-from postgres_server import wait_until
-from servers import Server, python_module
 
 from somart.core.http.trusted_proxies import TrustedProxies
 from somart.core.node.options import make_parser, options_of
+from tests.compiler.cli.servers import Server, python_module
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
 
 URL = "postgres://me:hunter2@db.internal/shop"
 OTHER_URL = "postgresql://db.internal/other"

@@ -12,14 +12,13 @@ import venv
 from pathlib import Path
 
 import pytest
-from environments import installing, lowest, requirements
-from servers import Server
 
 from somac.cli import run_command
 from somac.codegen.package import WRITTEN, PackageOptions, package_files
 from somac.codegen.runtime_vendoring import REQUIREMENTS
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.compiler.cli.environments import installing, lowest, requirements
+from tests.compiler.cli.servers import Server
+from tests.support.paths import ROOT
 
 BASE = "{}.PROGRAM.cells[0].__mro__[-2]"  # the class Cell of a package's own runtime
 

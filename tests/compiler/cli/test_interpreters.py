@@ -12,8 +12,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from environments import ROOT, environment, interpreter, lowest, requirements
-from servers import Server
+
+from tests.compiler.cli.environments import environment, interpreter, lowest, requirements
+from tests.compiler.cli.servers import Server
+from tests.support.paths import ROOT
 
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 OLDEST = VERSIONS[0]

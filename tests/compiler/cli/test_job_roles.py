@@ -7,10 +7,10 @@ import threading
 import time
 
 import pytest
-from servers import Server, python_module
 
 from somac.cli import run_command
 from somart.core.node.options import make_parser, options_of
+from tests.compiler.cli.servers import Server, python_module
 
 PROGRAM = """
 cell Desk {

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from provider import Provider
-from provider import provider as providing
-from servers import Server, python_module
 
 from somac.cli import run_command
+from tests.compiler.cli.provider import Provider
+from tests.compiler.cli.provider import provider as providing
+from tests.compiler.cli.servers import Server, python_module
 
 SHOP = """
 cell Shop {

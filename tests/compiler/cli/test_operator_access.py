@@ -13,12 +13,12 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 
 import pytest
-from postgres_server import wait_until
-from servers import Server, python_module
 
 from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
 from somart.core.base import limits
+from tests.compiler.cli.servers import Server, python_module
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

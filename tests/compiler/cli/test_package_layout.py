@@ -5,17 +5,17 @@ import json
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
-from servers import Server, share_bytecode
 
 from somac import __version__
 from somac.cli.commands import invoke
+from tests.compiler.cli.servers import Server, share_bytecode
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-HELP_DESK = Path(__file__).resolve().parents[2] / "examples" / "helpdesk"
+HELP_DESK = ROOT / "examples" / "helpdesk"
 PROGRAM = """cell type Note { text: String, state: State }
 cell type State { variants { Open Closed } }
 cell Notes {

@@ -10,13 +10,14 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
-import forked
 import pytest
-from browsers import NEEDED, opened_browser
-from ports import free_port
-from postgres_server import wait_until
-from servers import python_module, share_bytecode
-from test_generated_clients import command
+
+from tests.compiler.cli.servers import python_module, share_bytecode
+from tests.compiler.cli.test_generated_clients import command
+from tests.support import forked
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,9 @@ from contextlib import closing
 from urllib.parse import quote
 
 import pytest
-from postgres_server import wait_until
-from servers import Server, python_module
+
+from tests.compiler.cli.servers import Server, python_module
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

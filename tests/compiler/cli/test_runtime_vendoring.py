@@ -15,11 +15,11 @@ from pathlib import PurePosixPath
 
 import httpx
 import pytest
-from postgres_server import wait_until
-from servers import RUNTIME, Server, python_module, share_bytecode
 
 from somac.codegen.runtime_vendoring import BACKENDS, PARTS, REQUIREMENTS, vendor_runtime
 from somart.core import parts
+from tests.compiler.cli.servers import RUNTIME, Server, python_module, share_bytecode
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

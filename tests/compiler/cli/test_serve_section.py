@@ -7,7 +7,6 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from servers import Server, python_module
 
 from somac.cli import run_command
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
@@ -15,6 +14,7 @@ from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
 from somart.core.model.program_spec import ManifestSpec, ServeSpec
 from somart.core.node.options import make_parser, options_of
+from tests.compiler.cli.servers import Server, python_module
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
 MANIFEST = """[package]

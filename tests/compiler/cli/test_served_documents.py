@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from schemathesis.cli import schemathesis
-from servers import Server
-from soak_cases import ci_keeps
 
 from somart.core.http.auth.api_keys import new_key
+from tests.compiler.cli.servers import Server
+from tests.support.paths import ROOT
+from tests.support.soak_cases import ci_keeps
 
-ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
 EXAMPLES += [f"../tests/programs/{name}" for name in ("inventory", "jobs", "kv")]
 SEED = "1"

@@ -4,7 +4,6 @@ import re
 from decimal import Decimal
 
 import pytest
-from servers import Server, python_module
 
 from somac.check import check
 from somac.codegen.generate import generate
@@ -19,6 +18,7 @@ from somart.core.base.log_escaping import SECRETS
 from somart.core.errors import SomaError
 from somart.embedded import open_app
 from somart.testing import TestApp
+from tests.compiler.cli.servers import Server, python_module
 
 KEY = "sk_live/" + "0123456789" * 9
 SHOP = """\

@@ -2,7 +2,6 @@
 
 import pytest
 import trio
-from servers import Server, python_module
 from trio.testing import MockClock
 
 from somac.codegen.generate import generate
@@ -14,6 +13,7 @@ from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.executor.app import App
 from somart.core.node.lifespan import app_lifespan
 from somart.embedded import open_app
+from tests.compiler.cli.servers import Server, python_module
 
 PROGRAM = """
 cell Shop {

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from servers import Server
+
+from tests.compiler.cli.servers import Server
 
 pytest.importorskip("opentelemetry.sdk")
 

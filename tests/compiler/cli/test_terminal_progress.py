@@ -11,11 +11,11 @@ import threading
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 
 import pytest
-from servers import Server
-from test_operator_access import bus_of
 
 from somac.cli import run_command
 from somart.operator_commands import status_line, terminal
+from tests.compiler.cli.servers import Server
+from tests.compiler.cli.test_operator_access import bus_of
 
 IMPORT = """
 cell Rows {

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from servers import Server
+
+from tests.compiler.cli.servers import Server
 
 WAIT_SECONDS = 60
 

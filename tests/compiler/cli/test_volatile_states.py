@@ -1,7 +1,8 @@
 """A served program warns at startup if a restart would reset its states."""
 
 import pytest
-from servers import Server, python_module
+
+from tests.compiler.cli.servers import Server, python_module
 
 PROGRAM = """
 cell Coupons {

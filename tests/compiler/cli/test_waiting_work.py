@@ -5,8 +5,6 @@ import threading
 from functools import partial
 
 import pytest
-from node_processes import NodeProcess
-from postgres_server import wait_until
 from prometheus_client.parser import text_string_to_metric_families
 
 from somac.codegen import generate, load_in_memory
@@ -15,6 +13,8 @@ from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.app import App
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

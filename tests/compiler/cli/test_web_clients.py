@@ -12,8 +12,9 @@ from pathlib import Path
 import httpx
 import pytest
 import requests
-from servers import Server
-from web_program import wall
+
+from tests.compiler.cli.servers import Server
+from tests.compiler.cli.web_program import wall
 
 pytestmark = pytest.mark.slow
 NOTE = {"text": "größer als 007", "stars": 5}

@@ -7,14 +7,14 @@ from urllib.request import urlopen
 import httpx
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from browsers import NEEDED, opened_browser
-from hour_ago import MANIFEST, write_program
 from playwright.sync_api import expect
-from postgres_server import wait_until
-from servers import Server
 
 from somac.cli.commands import invoke
 from somac.cli.top_and_show import entity_lines
+from tests.compiler.cli.hour_ago import MANIFEST, write_program
+from tests.compiler.cli.servers import Server
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from servers import Server
+from tests.compiler.cli.servers import Server
 
 WALL = """
 cell type Note { text: String  stars: Int }

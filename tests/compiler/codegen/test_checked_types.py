@@ -1,7 +1,5 @@
 """The checker decides the type of an expression, and the generator's rules never contradict it."""
 
-from pathlib import Path
-
 import pytest
 
 from somac.codegen.checked_types import refined
@@ -10,8 +8,8 @@ from somac.codegen.routines import Routines
 from somac.codegen.type_inference import ANY, INT, NAT, STRING, TypeInference
 from somac.frontend import nodes as n
 from somac.load import load, load_text
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 PROGRAMS = sorted(
     path
     for folder in ("examples", "somac/starters", "tests/programs")

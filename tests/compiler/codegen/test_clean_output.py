@@ -14,16 +14,16 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from random_pipelines import FORMS, Query, program_text
 
 from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate
 from somac.codegen.package import format_module
 from somac.load import load
 from somac.manifest import Manifest
+from tests.support.paths import ROOT, TESTS
+from tests.system.simulation.random_pipelines import FORMS, Query, program_text
 
-ROOT = Path(__file__).resolve().parents[2]
-CASES = ROOT / "tests" / "conformance" / "cases"
+CASES = TESTS / "system" / "conformance" / "cases"
 EVERY = 7  # sampling interval; cases are sorted by area, so every area is covered
 MODULES_AT_LEAST = 100
 

@@ -17,8 +17,9 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from machines import Network
-from processes import until
+
+from tests.backends.cluster.machines import Network
+from tests.backends.cluster.processes import until
 
 PORT = 8080
 

@@ -7,15 +7,15 @@ import shlex
 import sys
 from contextlib import ExitStack, closing
 
-import forked
 import pytest
 import yaml
-from node_processes import NodeProcess
-from postgres_server import PostgresServer, wait_until
-from processes import build
 
 from somac.cli import run_command
 from somart.core.http import routing
+from tests.backends.cluster.processes import build
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support import forked
+from tests.support.postgres import PostgresServer, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from images import TOOLS, Image, inside, process_in
-from machines import Network
-from pods import Pod, StatefulSet
-from processes import MANIFEST, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.machines import Network
+from tests.backends.cluster.processes import MANIFEST, build, until
+from tests.compiler.deploy.images import TOOLS, Image, inside, process_in
+from tests.compiler.deploy.pods import Pod, StatefulSet
 
 pytestmark = pytest.mark.slow
 

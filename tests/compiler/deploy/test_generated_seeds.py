@@ -9,9 +9,9 @@ import re
 from contextlib import contextmanager
 
 import pytest
-from processes import Cluster, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

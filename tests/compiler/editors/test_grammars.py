@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from somac.load import load
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 TREE_SITTER = ROOT / "editors" / "tree-sitter-soma"
 ZED = ROOT / "editors" / "zed"
 QUERIES = {

@@ -13,7 +13,8 @@ from typing import Any
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.support.paths import ROOT
+
 SESSION = Path(__file__).parent / "neovim.lua"
 NEWEST = (0, 12)  # needed for `vim.lsp.codelens.enable`; the rest works from 0.11
 SHOP = """cell type Address {

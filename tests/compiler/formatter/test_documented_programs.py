@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from somac.formatter import format_text
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 PROGRAMS = sorted(
     path
     for folder in ("examples", "somac/starters", "bench")

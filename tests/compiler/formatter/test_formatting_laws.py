@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import random
-from pathlib import Path
 
 import pytest
-from formatting_laws import assert_formats
-from grammar_programs import program
 
 from somac.frontend.lexer import scan
+from tests.compiler.formatter.formatting_laws import assert_formats
+from tests.compiler.formatter.grammar_programs import program
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 FILES = sorted(
     path
     for folder in ("examples", "tests", "docs", "bench")
     for path in (ROOT / folder).rglob("*.cell")
 )
-CORPUS = ROOT / "tests/frontend/corpus/everything.cell"
+CORPUS = ROOT / "tests/compiler/frontend/corpus/everything.cell"
 
 
 @pytest.mark.slow

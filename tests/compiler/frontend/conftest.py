@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from frontend_snippets import body_of, expr_of, parse_text
+
+from tests.compiler.frontend.frontend_snippets import body_of, expr_of, parse_text
 
 __all__ = ["body_of", "expr_of", "parse_text"]
 

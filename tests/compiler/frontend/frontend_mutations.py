@@ -10,8 +10,8 @@ from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.lexer import scan
 from somac.load import LoadResult, load_text
 from somart.core.base.editions import LATEST
+from tests.support.paths import ROOT, TESTS
 
-ROOT = Path(__file__).parents[2]
 ALPHABET = '{}()[]<>"\\/*+-=!|&.,:;%?_ \n\t\0\ufeff09azAZé漢\u2028'
 WORDS = [
     "cell",
@@ -52,7 +52,7 @@ WORDS = [
 
 def seeds() -> list[str]:
     """Return the seed programs: the examples and the corpus."""
-    folders = (ROOT / "examples", ROOT / "tests" / "programs", Path(__file__).parent / "corpus")
+    folders = (ROOT / "examples", TESTS / "programs", Path(__file__).parent / "corpus")
     return [p.read_text(encoding="utf-8") for f in folders for p in sorted(f.rglob("*.cell"))]
 
 

@@ -16,9 +16,8 @@ small = st.integers(0, 20)
 
 def string(text: str) -> n.Str:
     """A literal with the parts that the parser finds in its text."""
-    from frontend_snippets import expr_of
-
     from somac.frontend.printer import quoted
+    from tests.compiler.frontend.frontend_snippets import expr_of
 
     literal = expr_of(quoted(text))
     assert isinstance(literal, n.Str)

@@ -6,13 +6,13 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from frontend_snippets import errors_of, module_of, parse_text, section_of
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from module_printer import print_module
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_dump import dump
+from tests.compiler.frontend.frontend_snippets import errors_of, module_of, parse_text, section_of
+from tests.support.module_printer import print_module
 
 CORPUS = Path(__file__).parent / "corpus"
 INT = n.TypeRef("Int")

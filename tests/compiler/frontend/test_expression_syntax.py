@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from frontend_snippets import body_errors, body_of, expr_of
 
 from somac.frontend import nodes as n
 from somac.frontend.printer import expr_text
+from tests.compiler.frontend.frontend_snippets import body_errors, body_of, expr_of
 
 a, b, c, d = (n.Name(x) for x in "abcd")
 

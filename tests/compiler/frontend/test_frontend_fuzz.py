@@ -5,9 +5,16 @@ from __future__ import annotations
 import random
 
 import pytest
-from frontend_mutations import ALPHABET, WORDS, assert_only_diagnostics, mutate, seeds
 from hypothesis import given, settings
 from hypothesis import strategies as st
+
+from tests.compiler.frontend.frontend_mutations import (
+    ALPHABET,
+    WORDS,
+    assert_only_diagnostics,
+    mutate,
+    seeds,
+)
 
 
 @pytest.mark.slow

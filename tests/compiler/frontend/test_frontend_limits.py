@@ -6,9 +6,9 @@ import sys
 from cProfile import Profile
 
 import pytest
-from frontend_snippets import parse_text
 
 from somac.frontend import limits
+from tests.compiler.frontend.frontend_snippets import parse_text
 
 
 def handler(text: str) -> str:

@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import pytest
-from frontend_snippets import body_errors, body_of, errors_of, expr_of, module_of, token_kinds
-from module_printer import print_module
 
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
 from somac.frontend.lexer import CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS, scan
+from tests.compiler.frontend.frontend_snippets import (
+    body_errors,
+    body_of,
+    errors_of,
+    expr_of,
+    module_of,
+    token_kinds,
+)
+from tests.support.module_printer import print_module
 
 
 @pytest.mark.parametrize(

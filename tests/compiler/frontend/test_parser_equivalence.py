@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import random
-import sys
 from cProfile import Profile
 from functools import cache
-from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -19,10 +17,8 @@ from somac.frontend.parser.ast_builder import AstBuilder, InvalidSyntax
 from somac.frontend.parser.grammar import fast_text
 from somac.frontend.parser.parse_tree import ParseTree, RuleMismatch
 from somac.frontend.source import Source
-
-ROOT = Path(__file__).parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "formatter"))
-from grammar_programs import program  # noqa: E402
+from tests.compiler.formatter.grammar_programs import program
+from tests.support.paths import ROOT
 
 
 def meaning(tree: ParseTree) -> object:
@@ -71,7 +67,7 @@ def assert_one_tree(text: str) -> int:
 
 @pytest.mark.slow
 def test_every_language_construct() -> None:
-    text = (ROOT / "tests/frontend/corpus/everything.cell").read_text("utf-8")
+    text = (ROOT / "tests/compiler/frontend/corpus/everything.cell").read_text("utf-8")
     assert assert_one_tree(text) > 10
 
 

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
-from frontend_snippets import expr_of, module_of
-from frontend_trees import bodies, expressions
 from hypothesis import given, settings
-from module_printer import print_module
 
 from somac.frontend import nodes as n
 from somac.frontend.parser import parse
 from somac.frontend.printer import expr_text
 from somac.frontend.source import Source
+from tests.compiler.frontend.frontend_snippets import expr_of, module_of
+from tests.compiler.frontend.frontend_trees import bodies, expressions
+from tests.support.module_printer import print_module
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 FILES = sorted(
     path
     for folder in ("examples", "tests", "docs", "bench")

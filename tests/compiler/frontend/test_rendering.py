@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from frontend_snippets import parse_text
-
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.diagnostics import Diagnostic, Severity
+from tests.compiler.frontend.frontend_snippets import parse_text
 
 
 def first(text: str) -> Diagnostic:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from frontend_snippets import expr_of
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
 from somac.frontend.printer import quoted
+from tests.compiler.frontend.frontend_snippets import expr_of
 
 
 def string(text: str) -> n.Str:
@@ -91,7 +91,7 @@ def test_unparsable_interpolation_stays_literal_with_a_reason(hole: str, error: 
 
 def test_interpolation_spans_are_relative_to_the_file() -> None:
     text = r'cell A { on f() { "\n\"{ab + c.d}" } }'
-    from frontend_snippets import module_of
+    from tests.compiler.frontend.frontend_snippets import module_of
 
     handler = module_of(text).cells[0].sections[0]
     assert isinstance(handler, n.Handler)

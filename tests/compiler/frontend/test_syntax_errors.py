@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from frontend_snippets import errors_of, parse_text
+
+from tests.compiler.frontend.frontend_snippets import errors_of, parse_text
 
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
 SECTION = "face, memory, interior, on, rules, runtime, state, every, scale, or cost"

@@ -13,8 +13,7 @@ from somac.linter import json_report, lint
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import TESTS
 
 
 def rules(text: str, edition: str | None = LATEST) -> list[tuple[str, int]]:
@@ -186,7 +185,7 @@ def test_the_command_always_succeeds_on_a_program(
     ],
 )
 def test_lints_of_the_examples(name: str, lines: list[int]) -> None:
-    text = (ROOT / "tests" / "programs" / name / "app.cell").read_text("utf-8")
+    text = (TESTS / "programs" / name / "app.cell").read_text("utf-8")
     told = [row for row in rules(text) if row[0] != "private_helper"]
     assert told == [("unchecked_get", line) for line in lines]
 

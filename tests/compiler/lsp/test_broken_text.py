@@ -12,8 +12,9 @@ from somac.lsp.code_actions import quick_fixes
 from somac.lsp.completion import complete_at
 from somac.lsp.documents import Document, analyze_document
 from somac.lsp.hover import hover
+from tests.support.paths import ROOT
 
-EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/app.cell"))
+EXAMPLES = sorted((ROOT / "examples").glob("*/app.cell"))
 PIECES = [
     '"',
     "{",

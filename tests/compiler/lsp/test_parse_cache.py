@@ -10,6 +10,7 @@ from somac.frontend.source import Source
 from somac.lsp import parse_cache
 from somac.lsp.documents import analyze_document
 from somac.lsp.parse_cache import ParseCache
+from tests.support.paths import TESTS
 
 FILES = {
     "soma.toml": '[package]\nname = "shop"\nentry = "main.cell"\nedition = "2028"\n',
@@ -54,7 +55,7 @@ def test_an_edit_parses_only_its_file(edited, parsed, tmp_path):
 
 
 def test_a_cached_tree_is_equal_but_shares_no_node(parsed):
-    text = (Path(__file__).parents[1] / "frontend/corpus/everything.cell").read_text("utf-8")
+    text = (TESTS / "compiler/frontend/corpus/everything.cell").read_text("utf-8")
     cache, source = ParseCache(), Source("app.cell", text)
     first = cache.parse(Source("app.cell", text)).module
     second = cache.parse(source).module

@@ -1,17 +1,16 @@
 """An edit parses only the changed files again, and the cache changes no result."""
 
-from pathlib import Path
-
 import pytest
 
 from somac.cli import module_cache
 from somac.frontend.ast_dump import dump
 from somac.frontend.parser import parse
 from somac.load import load
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-EXAMPLES = Path(__file__).parents[2] / "examples"
+EXAMPLES = ROOT / "examples"
 
 
 @pytest.fixture(autouse=True)

@@ -1,9 +1,9 @@
 """Without an edition, a query finds the rows that have `()` in spite of their type."""
 
 import pytest
-from sharded_nodes import compiled
 
 from somart import App
+from tests.backends.postgres.sharded_nodes import compiled
 
 SOURCE = """
 cell type Row { n: Int, done: Bool }

@@ -6,12 +6,11 @@ from collections.abc import Iterator
 from decimal import Decimal
 from itertools import product
 
-from model_probes import Probe
-from real_node import CELL
-
 from somac.frontend.builtins import Builtin, Effect
 from somac.reference.entries import entries
 from somac.reference.page import ROWS, SETTING
+from tests.compiler.prove.model_probes import Probe
+from tests.compiler.prove.real_node import CELL
 
 DECLARATIONS = SETTING.replace("Desk", CELL)
 

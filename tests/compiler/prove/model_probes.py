@@ -19,8 +19,6 @@ from math import isfinite
 from pathlib import Path
 from typing import NamedTuple
 
-from real_node import RealNode
-
 from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
@@ -44,6 +42,7 @@ from somac.resolve.effects import effects_of
 from somart import SomaError
 from somart.core.values import Variant
 from somart.core.values.slot_keys import unescaped
+from tests.compiler.prove.real_node import RealNode
 
 FAILS = object()
 """The result of a call that fails."""

@@ -15,10 +15,6 @@ from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
-from real_node import RealNode, Rows, StartRejected, Transition
-from rule_programs import KEYS, PARAMETERS, generate_program
-from typed_rule_programs import CHANGES, SEPARATE_THEMES, TYPED_PARAMETERS, generate_typed_program
-
 from somac.check.passes import trap_errors
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
@@ -44,6 +40,14 @@ from somart.core.base.editions import LATEST
 from somart.core.values import Variant
 from somart.core.values.dates import parse_datetime
 from somart.core.values.tuple_keys import decode_key
+from tests.compiler.prove.real_node import RealNode, Rows, StartRejected, Transition
+from tests.compiler.prove.rule_programs import KEYS, PARAMETERS, generate_program
+from tests.compiler.prove.typed_rule_programs import (
+    CHANGES,
+    SEPARATE_THEMES,
+    TYPED_PARAMETERS,
+    generate_typed_program,
+)
 
 CALLS = 14
 TYPED = (1, 2, 3, 4)

@@ -4,8 +4,6 @@ from functools import partial
 from typing import get_args
 
 import pytest
-from builtin_probes import DECLARATIONS, dynamic_probes, example_probe, exclusion, typed_probes
-from model_probes import Probe, read_probes, run_probes
 
 from somac.frontend import nodes as n
 from somac.frontend.builtins import BUILTINS
@@ -15,6 +13,14 @@ from somac.prove.execution import Execution
 from somac.prove.interpreter import Interpreter
 from somac.prove.memory import Memory
 from somac.reference.entries import entries
+from tests.compiler.prove.builtin_probes import (
+    DECLARATIONS,
+    dynamic_probes,
+    example_probe,
+    exclusion,
+    typed_probes,
+)
+from tests.compiler.prove.model_probes import Probe, read_probes, run_probes
 
 pytestmark = pytest.mark.slow
 

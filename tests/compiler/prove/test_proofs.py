@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-from pathlib import Path
 from textwrap import dedent
 
 import pytest
@@ -16,8 +15,9 @@ from somac.prove.program_proofs import ProgramProofs
 from somac.verify.data_rules import with_rules
 from somac.verify.model_cache import ModelCache
 from somart.core.base.editions import LATEST
+from tests.support.paths import TESTS
 
-RULES = Path(__file__).parents[1] / "verify" / "rules"
+RULES = TESTS / "compiler" / "verify" / "rules"
 SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"
 POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 

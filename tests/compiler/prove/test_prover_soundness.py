@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from soundness_trial import run_trial
 
 from somac.prove import (
     axioms,
@@ -25,6 +24,7 @@ from somac.prove import values as v
 from somac.prove.execution import Execution
 from somac.prove.induction import Induction
 from somac.prove.state import State
+from tests.compiler.prove.soundness_trial import run_trial
 
 
 @pytest.mark.slow

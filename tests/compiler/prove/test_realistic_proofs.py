@@ -2,10 +2,8 @@
 
 import json
 import os
-from pathlib import Path
 
 import pytest
-from real_node import RealNode
 
 from somac.cli.compile_pipeline import read
 from somac.load import load_text
@@ -16,10 +14,11 @@ from somac.prove.program_proofs import ProgramProofs
 from somac.prove.solver import Solver, SolverError
 from somac.verify.model_cache import ModelCache
 from somart.core.base.editions import LATEST
+from tests.compiler.prove.real_node import RealNode
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[2]
 PROGRAM = """cell type Row { id: String, n: Int, status: String }
 cell Random {
     memory { r: Map<String, Row> [persistent]  n: Map<String, Int> [persistent] }

@@ -1,7 +1,5 @@
 """Rules that need a product, or a relation between fields that the program never states."""
 
-from pathlib import Path
-
 import pytest
 
 from somac.frontend.nodes import DataRule
@@ -11,6 +9,7 @@ from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_verdicts
 from somac.verify.report import VerifyReport
 from somac.verify.selection import Selection
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -129,6 +128,6 @@ def test_a_relation(name):
     ("name", "unproved"), [("warehouse", ["a closed order holds no stock"]), ("leave", [])]
 )
 def test_the_rules_of_whole_services(name, unproved):
-    path = Path(__file__).parents[2] / "bench" / "proofs" / name / "main.cell"
+    path = ROOT / "bench" / "proofs" / name / "main.cell"
     findings = verdicts_on(load(path).program, load_manifest(path)[0])
     assert [rule for rule, finding in findings.items() if finding.verdict != "proved"] == unproved

@@ -11,9 +11,8 @@ import re
 from decimal import Decimal
 from typing import NamedTuple
 
-from rule_programs import Generated
-
 from somart.core.values import Variant
+from tests.compiler.prove.rule_programs import Generated
 
 _UUID = "0f8fad5b-d9cb-469f-a165-70867728950e"
 TYPED_PARAMETERS = {

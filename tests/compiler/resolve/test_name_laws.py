@@ -10,7 +10,8 @@ import re
 import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
-from program_runner import errors, run
+
+from tests.compiler.resolve.program_runner import errors, run
 
 NAMES = ("a", "b", "one", "two", "count", "approve", "max", "append", "Done", "slot")
 HANDLERS = """

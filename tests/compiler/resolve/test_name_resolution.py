@@ -7,10 +7,10 @@ the handler's parameters, `verify` sees recursion, and the program returns the h
 from __future__ import annotations
 
 import pytest
-from program_runner import about_termination, errors, refinement_doubts, run
 
 from somac.frontend.builtins import BUILTINS
 from somart.core.base.editions import LATEST
+from tests.compiler.resolve.program_runner import about_termination, errors, refinement_doubts, run
 
 LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)

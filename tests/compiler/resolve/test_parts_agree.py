@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import pytest
-from program_runner import about_termination, advice, errors, loaded, refinement_doubts, run
 
 from somac.check import check
 from somac.manifest import Manifest
 from somac.reports.describe import describe
+from tests.compiler.resolve.program_runner import (
+    about_termination,
+    advice,
+    errors,
+    loaded,
+    refinement_doubts,
+    run,
+)
 
 LIFE = "state life { initial: open  open -> checked  checked -> paid }"
 

@@ -4,8 +4,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from argument_trials import A_UUID, MANIFEST, SAMPLES, Template, failing, reported, templates, typed
-from typed_programs import loaded
 
 from somac.check import check
 from somac.frontend.builtin_signatures import kinds_in, parse_signature
@@ -17,6 +15,17 @@ from somart.core.bus.channel import LinkError
 from somart.core.http.auth import passwords
 from somart.core.std.client_sockets import ConnectionFailed
 from somart.http_client.client import Cause, HTTPFailure
+from tests.compiler.typecheck.argument_trials import (
+    A_UUID,
+    MANIFEST,
+    SAMPLES,
+    Template,
+    failing,
+    reported,
+    templates,
+    typed,
+)
+from tests.compiler.typecheck.typed_programs import loaded
 
 RELEASED_CALLS = Path(__file__).with_name("released_calls.txt")
 

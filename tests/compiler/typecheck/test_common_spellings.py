@@ -1,12 +1,12 @@
 """Commas between slots, a named record with one shorthand field, and the names of rare builtins."""
 
 import pytest
-from typed_programs import loaded, running
 
 from somac.check import check
 from somac.cli import run_command
 from somac.formatter import format_text
 from somac.manifest import Manifest
+from tests.compiler.typecheck.typed_programs import loaded, running
 
 PAYMENT = """cell type Pay { variants { Cash, Card { last4: String } } }
 const MAX = 3

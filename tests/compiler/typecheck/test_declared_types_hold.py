@@ -1,10 +1,8 @@
 """Values have their checked types at run time, and the traps that depend on types are reported."""
 
 from importlib import import_module
-from pathlib import Path
 
 import pytest
-from typed_programs import loaded, mypy_findings, rejections, responses, running
 
 from somac.check import check
 from somac.codegen import generate
@@ -16,6 +14,14 @@ from somac.typecheck import infer
 from somart.core.errors import SomaError
 from somart.core.values import Variant
 from somart.core.values.json_codec import to_json
+from tests.compiler.typecheck.typed_programs import (
+    loaded,
+    mypy_findings,
+    rejections,
+    responses,
+    running,
+)
+from tests.support.paths import ROOT
 
 PROGRAM = """
 cell type Level { variants { Low, High } }
@@ -271,7 +277,7 @@ def test_generated_python_shows_the_types():
 
 @pytest.mark.slow
 def test_the_examples_pass_strict_mypy(tmp_path, mypy_cache):
-    paths = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
+    paths = sorted((ROOT / "examples").glob("*/*.cell"))
     assert mypy_findings([load(path).program for path in paths], tmp_path, mypy_cache) == ""
 
 

@@ -1,11 +1,11 @@
 """Twenty everyday mistakes in a typed program each get one error, on the line of the mistake."""
 
 import pytest
-from typed_programs import LIBRARY, loaded, rejections
 
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
+from tests.compiler.typecheck.typed_programs import LIBRARY, loaded, rejections
 
 MISTAKES = {
     "required field left out": (', "email", lowercase(email)', ""),

@@ -3,10 +3,10 @@
 import re
 
 import pytest
-from typed_programs import loaded, running
 
 from somac.check import check
 from somac.manifest import Manifest
+from tests.compiler.typecheck.typed_programs import loaded, running
 
 PROGRAM = """cell type Line { price: Decimal }
 cell type Config { name: String, retries: Int = 3 }

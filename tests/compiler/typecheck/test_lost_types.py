@@ -1,10 +1,6 @@
 """`Any` never arises silently: where a lost type would change a result, `check` says so."""
 
-from pathlib import Path
-
 import pytest
-from typed_programs import loaded, running
-from untyped_results import untyped_results
 
 from somac.check import check
 from somac.cli import run_command
@@ -13,6 +9,9 @@ from somac.frontend.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.typecheck.written_types import WRITTEN_TYPES_MAX
+from tests.compiler.typecheck.typed_programs import loaded, running
+from tests.compiler.typecheck.untyped_results import untyped_results
+from tests.support.paths import ROOT
 
 PROGRAM = """cell type Level { variants { Low, High } }
 cell type Line { sku: String, shop: Int, at: DateTime, level: Level }
@@ -166,7 +165,7 @@ REMAINING = {
 
 
 def test_the_examples_and_starters_lose_types_only_for_known_reasons():
-    root, places = Path(__file__).parents[2], set()
+    root, places = ROOT, set()
     for manifest in (*root.glob("examples/*/soma.toml"), *root.glob("somac/starters/*/soma.toml")):
         for path in manifest.parent.glob("*.cell"):
             program = load(path).program

@@ -1,7 +1,6 @@
 """`file.size`, the size of a record, and field names that are computed at run time."""
 
 import pytest
-from typed_programs import loaded, running
 
 from somac.check import check
 from somac.load import load_text
@@ -10,6 +9,7 @@ from somac.plan.pipelines import pipelines_of
 from somart.core.errors import SomaError
 from somart.core.values.field_access import own_field
 from somart.core.values.file_references import FileReference
+from tests.compiler.typecheck.typed_programs import loaded, running
 
 TYPES = """cell type Card [camel_case] { id: Int, title: String [wire("label")], due_day: Int }
 cell type Sort { variants { ByTitle = "title"  ByDay = "dueDay" } }

@@ -2,18 +2,18 @@
 
 import random
 import re
-from pathlib import Path
 
 import pytest
-from soak_cases import soak_count
-from typed_programs import LIBRARY, loaded, rejections
 
 from somac.frontend import nodes as n
 from somac.frontend.program import python_of
 from somac.frontend.slot_operations import OPERATIONS
 from somac.resolve import resolve
+from tests.compiler.typecheck.typed_programs import LIBRARY, loaded, rejections
+from tests.support.paths import ROOT
+from tests.support.soak_cases import soak_count
 
-EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
+EXAMPLES = sorted((ROOT / "examples").glob("*/*.cell"))
 WRONG = {"String": "7", "Int": '"7"', "Float": '"7"', "Bool": '"yes"', "Map": "7", "List": "7"}
 
 

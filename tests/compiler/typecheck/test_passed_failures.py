@@ -1,12 +1,12 @@
 """A failure that `?` passes on to the end of a call keeps its status and commits nothing."""
 
 import pytest
-from typed_programs import loaded, responses, running
 
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.manifest import Manifest
 from somart.core.errors import SomaError
+from tests.compiler.typecheck.typed_programs import loaded, responses, running
 
 SHOP = """cell Shop {
     memory { orders: Map<String, Int> [persistent] }

@@ -1,9 +1,9 @@
 """A pipeline over typed records gives what the untyped one gives, whatever the rows hold."""
 
 import pytest
-from typed_programs import running
 
 from somart.core.errors import SomaError
+from tests.compiler.typecheck.typed_programs import running
 
 PIPELINES = [
     "rows |> filter(r => r.n > 1) |> map(x => x.n * 2)",

@@ -1,9 +1,9 @@
 """With an edition, dynamic values are checked when they are written to a typed slot."""
 
 import pytest
-from typed_programs import running
 
 from somart.core.errors import SomaError
+from tests.compiler.typecheck.typed_programs import running
 
 PROGRAM = """
 cell type Line { sku: String, price: Float }

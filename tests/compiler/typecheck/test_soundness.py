@@ -3,11 +3,11 @@
 import random
 
 import pytest
-from typed_programs import loaded, rejections, running
 
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
+from tests.compiler.typecheck.typed_programs import loaded, rejections, running
 
 DECLARATIONS = """
 cell type Item { name: String, count: Int, note: String?, tags: List<String> }

@@ -4,8 +4,6 @@ import random
 from typing import get_args
 
 import pytest
-from program_forms import DECLARATIONS, handlers
-from typed_programs import loaded, mypy_findings, rejections, responses
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
@@ -13,6 +11,8 @@ from somac.frontend.builtin_types import FORMATTED
 from somac.frontend.operators import COMPARISONS
 from somac.typecheck import infer
 from somac.typecheck import model as t
+from tests.compiler.typecheck.program_forms import DECLARATIONS, handlers
+from tests.compiler.typecheck.typed_programs import loaded, mypy_findings, rejections, responses
 
 pytestmark = pytest.mark.slow
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 20))]

@@ -1,12 +1,12 @@
 """`soma fix` specializes the generic handlers whose calls lose a type."""
 
 import pytest
-from typed_programs import running
 
 from somac.check import check
 from somac.cli import run_command
 from somac.load import load
 from somac.manifest import Manifest
+from tests.compiler.typecheck.typed_programs import running
 
 PROGRAM = """cell type Line { sku: String }
 cell type Bin { sku: Int }

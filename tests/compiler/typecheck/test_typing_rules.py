@@ -1,14 +1,13 @@
 """The typing rules, each on a small body."""
 
-from pathlib import Path
-
 import pytest
-from typed_programs import loaded
 
 from somac.frontend import nodes as n
 from somac.load import load
 from somac.typecheck import infer
 from somart.core.base.editions import LATEST
+from tests.compiler.typecheck.typed_programs import loaded
+from tests.support.paths import ROOT
 
 PROGRAM = """
 cell type User { name: String, age: Int, bio: String?, boss: User? }
@@ -199,7 +198,7 @@ def test_types_that_keep_growing_become_dynamic(body):
     assert len(messages(body)) <= 1
 
 
-EXAMPLES = Path(__file__).parents[2] / "examples"
+EXAMPLES = ROOT / "examples"
 
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*/*.cell")), ids=lambda p: p.parent.name)

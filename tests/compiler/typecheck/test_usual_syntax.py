@@ -1,13 +1,13 @@
 """Spreads, defaults, named arguments, nested strings, aliases, generics and guards on cells."""
 
 import pytest
-from typed_programs import loaded, responses
 
 from somac.check import check
 from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.resolve.access_control import AccessPolicy, access_of
+from tests.compiler.typecheck.typed_programs import loaded, responses
 
 PROGRAM = """const MORE = [0, ...[1]]
 type Tag = String [min_length(1)]

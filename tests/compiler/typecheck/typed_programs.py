@@ -20,6 +20,7 @@ from somart.asgi import AsgiApp
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
+from tests.support.paths import ROOT
 
 LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
@@ -65,6 +66,6 @@ def mypy_findings(programs, folder, cache):
         for module in generate(program, Manifest(), runtime="somart").modules:
             (package / module.filename).write_text(module.text, "utf-8")
     command = [sys.executable, "-m", "mypy", "--strict", "--pretty", "--cache-dir", cache, "."]
-    env = {**os.environ, "MYPYPATH": str(Path(__file__).parents[2])}
+    env = {**os.environ, "MYPYPATH": str(ROOT)}
     done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
     return done.stdout + done.stderr if done.returncode else ""

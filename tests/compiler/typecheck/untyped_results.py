@@ -1,6 +1,6 @@
 """Finds the expressions that are typed `Any` although their operands have types.
 
-python tests/typecheck/untyped_results.py FILE...
+python -m tests.compiler.typecheck.untyped_results FILE...
 """
 
 import sys

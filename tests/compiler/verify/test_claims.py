@@ -5,16 +5,15 @@ tests that it names exist.
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
-from verify_programs import PARCEL, PARCEL_TOML, report_on
 
 from somac.load import load
 from somac.manifest import Manifest, load_manifest
 from somac.verify import verify
+from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, report_on
+from tests.support.paths import ROOT, TESTS
 
-ROOT = Path(__file__).resolve().parents[2]
 CLAIMS = (ROOT / "docs" / "contributing" / "claims.md").read_text("utf-8")
 ROWS = re.findall(r"^\| `(.+?)` \| (.+?) \| `(.+?)` \|$", CLAIMS, re.M)
 NAMED = re.compile(r"`(tests/[\w/]+\.py)(?:::(\w+))?`")
@@ -93,7 +92,7 @@ def test_each_claim_names_a_test() -> None:
 def test_every_passing_line_is_a_documented_claim() -> None:
     known = patterns()
     reports = [report_on(PARCEL, PARCEL_TOML)]
-    for path in sorted((ROOT / "tests" / "programs").glob("*/app.cell")):
+    for path in sorted((TESTS / "programs").glob("*/app.cell")):
         program = load(path).program
         assert program is not None
         manifest, _ = load_manifest(path)

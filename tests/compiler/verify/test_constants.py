@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from verify_programs import about, report_on
 
 from somac.frontend.program import handlers_of
 from somac.load import load_text
 from somac.verify.constant_propagation import VALUES_MAX, ConstantPropagation
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.verify_programs import about, report_on
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from verify_programs import machine, report_on
 
 from somac.frontend.diagnostics import Severity
 from somac.verify.report import PropertyVerdict, VerifyReport
 from somac.verify.text_report import text_report
+from tests.compiler.verify.verify_programs import machine, report_on
 
 JOB = machine(
     "initial: queued queued -> running running -> failed failed -> queued running -> done"

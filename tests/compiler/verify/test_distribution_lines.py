@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from verify_programs import lines, machine, report_on
 
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -12,6 +11,7 @@ from somac.verify.distribution import NOT_ENFORCED, distribution_block, plan_of
 from somac.verify.text_report import note_lines
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import CAPABILITIES, delivers
+from tests.compiler.verify.verify_programs import lines, machine, report_on
 
 SLOTS = "memory { s: Map<String, Int> [persistent, consistent] l: Map<String, Int> [local] }"
 

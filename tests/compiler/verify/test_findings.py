@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from verify_programs import machine, report_on
-
 from somac.frontend.source import Source, Span
 from somac.verify.findings import Finding
 from somac.verify.json_report import json_report, summary
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import summary_lines, text_report
+from tests.compiler.verify.verify_programs import machine, report_on
 
 PLACE = Span(Source("shop/app.cell", "cell A {\n  rule x\n}"), 11, 15)
 KEPT = Finding("pass", "holds in all 12 states that two calls reach", "no order ships unpaid")

@@ -7,9 +7,9 @@ import random
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from verify_reference import random_formula
 
 from somac.verify.ctl import DEPTH_MAX, Formula, FormulaError, atom, atoms, parse
+from tests.compiler.verify.verify_reference import random_formula
 
 
 @pytest.mark.parametrize(

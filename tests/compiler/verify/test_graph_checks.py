@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from verify_programs import about, lines, machine, report_on
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -12,6 +11,7 @@ from somac.verify import verify
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.verify_programs import about, lines, machine, report_on
 
 JOB = "initial: queued queued -> running -> failed -> queued running -> done"
 

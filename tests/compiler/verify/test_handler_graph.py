@@ -14,7 +14,6 @@ from itertools import product
 from typing import Any
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend import nodes as n
@@ -30,6 +29,7 @@ from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from somart.core.txn.entity_state_machine import Machine
 from somart.core.txn.transaction import drive
+from tests.compiler.verify.verify_programs import manifest_of
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"

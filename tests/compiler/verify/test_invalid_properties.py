@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from verify_programs import machine, manifest_of, report_on
 
 from somac.frontend.diagnostics import Diagnostic
 from somac.load import load_text
@@ -11,6 +10,7 @@ from somac.manifest import parse_manifest
 from somac.verify import verify
 from somac.verify.properties import COMPARED_MAX
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.verify_programs import machine, manifest_of, report_on
 
 PROGRAM = machine("new -> paid paid -> settled")
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.codegen.counterexample_tests import emitted_tests, skipped_counterexamples
 from somac.load import load_text
@@ -14,6 +13,7 @@ from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of, verdict_of
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow
 

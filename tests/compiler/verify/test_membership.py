@@ -6,7 +6,6 @@ from collections.abc import Callable
 from itertools import pairwise
 
 import pytest
-from verify_programs import PARCEL, PARCEL_TOML, report_on
 
 from somac.verify import cluster_model, distribution
 from somac.verify.cluster_model import (
@@ -23,6 +22,7 @@ from somac.verify.cluster_model import (
 from somac.verify.state_space import unfold
 from somac.verify.text_report import replica_lines
 from somart.core.protocols import cluster_phase as rules
+from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, report_on
 
 LEVELS = ("strong", "causal", "eventual")
 

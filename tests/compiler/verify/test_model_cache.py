@@ -10,7 +10,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from verify_programs import manifest_of
 
 import somac
 import somart
@@ -20,6 +19,7 @@ from somac.verify.json_report import json_report
 from somac.verify.model_cache import ModelCache
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import manifest_of
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 

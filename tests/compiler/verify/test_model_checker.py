@@ -5,19 +5,19 @@ from __future__ import annotations
 import random
 
 import pytest
-from verify_reference import (
-    holds_in,
-    is_maximal,
-    random_formula,
-    random_graph,
-    rewalk,
-)
 
 from somac.verify.ctl import Formula, any_of, atom, negation, parse
 from somac.verify.fairness import FairnessConstraint
 from somac.verify.kripke import Kripke, members
 from somac.verify.model_checker import CtlChecker
 from somac.verify.witness_paths import TraceFinder
+from tests.compiler.verify.verify_reference import (
+    holds_in,
+    is_maximal,
+    random_formula,
+    random_graph,
+    rewalk,
+)
 
 GRAPHS = 4000
 FORMULAS = 4

@@ -11,7 +11,6 @@ import random
 import re
 from collections.abc import Iterator
 from functools import cache
-from pathlib import Path
 
 import pytest
 
@@ -22,8 +21,9 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.state_graph import MachineGraph
 from somart.core.base.editions import LATEST
+from tests.support.paths import TESTS
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
+EXAMPLES = TESTS / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]
 Arrows = tuple[tuple[str, str], ...]
 

@@ -13,8 +13,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import pytest
-from test_mutants import NAMES, Arrows, mutants, original
-from verify_reference import holds_in
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend.program import Program
@@ -28,6 +26,8 @@ from somac.verify.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.test_mutants import NAMES, Arrows, mutants, original
+from tests.compiler.verify.verify_reference import holds_in
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 

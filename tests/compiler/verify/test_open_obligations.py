@@ -1,7 +1,6 @@
 """A policy is not proved while a hidden row may decide a check, even if no calls show it."""
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.check import check
 from somac.explore import SearchBudget
@@ -10,6 +9,7 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.reports import policy_verdicts
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow
 

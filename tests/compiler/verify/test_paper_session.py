@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from somac.load import load
@@ -12,8 +10,9 @@ from somac.verify import verify
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import summary_lines, text_report
 from somart.core.protocols.capabilities import delivers
+from tests.support.paths import TESTS
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
+EXAMPLES = TESTS / "programs"
 
 
 def report_on_example(name: str) -> VerifyReport:

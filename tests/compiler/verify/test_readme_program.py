@@ -1,15 +1,15 @@
 """The README's program, repaired with only the advice that `soma verify` prints."""
 
 import re
-from pathlib import Path
 
 import pytest
 
 from somac.cli.verify import Wanted, verify_files
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-README = (Path(__file__).parents[2] / "README.md").read_text("utf-8")
+README = (ROOT / "README.md").read_text("utf-8")
 PROGRAM = re.search(r"```soma shop.cell\n(.*?)```", README, re.DOTALL)[1]
 
 

@@ -3,7 +3,6 @@
 import re
 import shutil
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
@@ -15,8 +14,8 @@ from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load
 from somac.manifest import load_manifest
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 MORE_RULES = {
     "ledger": """rule "L8 a settled transfer never changes"
         for old -> new in transfers where old != () && old.status != "pending" { new == old }""",

@@ -7,7 +7,6 @@ from itertools import pairwise
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from verify_programs import manifest_of
 
 from somac.load import load_text
 from somac.verify import replica_liveness_model, verify
@@ -21,6 +20,7 @@ from somac.verify.state_space import explore, unfold
 from somac.verify.text_report import replica_lines
 from somart.core.base.editions import LATEST
 from somart.core.protocols import conflict_resolution
+from tests.compiler.verify.verify_programs import manifest_of
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
 LEVELS = ("strong", "causal", "eventual")

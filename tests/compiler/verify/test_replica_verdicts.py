@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from verify_programs import lines, manifest_of, report_on
 
 from somac.load import load_text
 from somac.verify import verify
@@ -11,6 +10,7 @@ from somac.verify.json_report import json_report
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import replica_lines, summary_lines, text_report
 from somart.core.base.editions import LATEST
+from tests.compiler.verify.verify_programs import lines, manifest_of, report_on
 
 TRADE = """\
 cell Pricing {{

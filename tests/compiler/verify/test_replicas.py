@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from verify_programs import manifest_of, report_on
 
 from somac.load import load_text
 from somac.verify import replica_instantiation, replica_model, replica_safety, verify
@@ -31,6 +30,7 @@ from somart.cluster.raft import replicated_state as state
 from somart.cluster.replication import batch_inbox, version_vector
 from somart.core.base.editions import LATEST
 from somart.core.protocols import conflict_resolution, key_versions
+from tests.compiler.verify.verify_programs import manifest_of, report_on
 
 USERS: dict[str, Any] = {
     "latest": key_versions,

@@ -2,7 +2,6 @@
 
 import json
 import sys
-from pathlib import Path
 
 import pytest
 
@@ -16,6 +15,7 @@ from somac.reports.suggested_rules import is_helpful
 from somac.reports.verdicts import with_verdicts
 from somac.verify.model_cache import ModelCache
 from somac.verify.report import VerifyReport
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -179,7 +179,7 @@ def test_the_search_relates_times_to_each_other(time, condition):
 )
 def test_the_bugs_of_the_gift_cards_are_found_among_all_rules(rule, right, wrong, monkeypatch):
     monkeypatch.undo()
-    text = (Path(__file__).parents[2] / "bench/proofs/giftcards/main.cell").read_text()
+    text = (ROOT / "bench/proofs/giftcards/main.cell").read_text()
     program = load_text(text.replace(right, wrong), edition="2028").program
     findings = with_verdicts(VerifyReport(), program, Manifest()).findings
     assert [one.prop[:2] for one in findings if one.verdict == "violated"] == [rule]

@@ -1,10 +1,10 @@
 """A wait is proved to end only if it does for every user who can start the run."""
 
 import pytest
-from test_workflow_proofs import termination  # noqa: F401
 
 from somac.cli.commands import invoke
 from somac.verify.report import verdict_of
+from tests.compiler.verify.test_workflow_proofs import termination  # noqa: F401
 
 pytestmark = pytest.mark.slow
 

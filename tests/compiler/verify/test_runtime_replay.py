@@ -1,7 +1,6 @@
 """A violation is reported only if an ordinary node shows it, and never hidden if one does."""
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.explore import SearchBudget, explore, liveness_search, search
 from somac.explore.access_model import AccessModel
@@ -11,6 +10,7 @@ from somac.reports.policy_verdicts import policy_verdicts
 from somac.verify import verify
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow
 

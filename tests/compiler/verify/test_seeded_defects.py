@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
-from pathlib import Path
 
 import pytest
 
@@ -20,8 +19,9 @@ from somac.verify.distribution import distribution_block
 from somac.verify.report import CheckResult
 from somac.verify.termination import TerminationChecker
 from somart.core.base.editions import LATEST
+from tests.support.paths import TESTS
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
+EXAMPLES = TESTS / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory", "kv"]
 Judge = Callable[[Program], Iterator[CheckResult]]
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 
 import pytest
-from verify_programs import lines, machine, report_on
 
 from somac.verify.json_report import json_report, summary
 from somac.verify.report import status_of
@@ -16,6 +15,7 @@ from somac.verify.text_report import (
     summary_lines,
     text_report,
 )
+from tests.compiler.verify.verify_programs import lines, machine, report_on
 
 LOG = "memory { log: Map<String, Int> [persistent] }"
 COUPON = machine("initial: fresh fresh -> used", 'on redeem(id: String) { transition(id, "used") }')

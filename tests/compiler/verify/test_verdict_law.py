@@ -3,12 +3,6 @@
 from itertools import count
 
 import pytest
-import verdict_trial
-from verdict_hidden_programs import generate_with_hidden_rows
-from verdict_programs import generate
-from verdict_requests import RequestTrial, generate_with_requests
-from verdict_trial import Trial
-from verdict_user_programs import NOBODY, generate_with_users
 
 from somac.explore import search
 from somac.explore.confirmation import Confirmation
@@ -25,6 +19,12 @@ from somac.prove.tables import Tables
 from somac.reports import policy_verdicts
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
+from tests.compiler.verify import verdict_trial
+from tests.compiler.verify.verdict_hidden_programs import generate_with_hidden_rows
+from tests.compiler.verify.verdict_programs import generate
+from tests.compiler.verify.verdict_requests import RequestTrial, generate_with_requests
+from tests.compiler.verify.verdict_trial import Trial
+from tests.compiler.verify.verdict_user_programs import NOBODY, generate_with_users
 
 pytestmark = pytest.mark.slow
 

@@ -23,8 +23,9 @@ from somac.reports import checked_hints, verdicts
 from somac.reports.rule_search import RuleSearch
 from somac.verify.report import VerifyReport
 from somart.core.operations.dashboard.proof_panels import proofs_line
+from tests.support.paths import ROOT
 
-EXAMPLES = Path(__file__).parents[2] / "examples"
+EXAMPLES = ROOT / "examples"
 SMALL = SearchBudget(600, 600, states=60)
 TILL = """cell Till {
     memory { cash: Map<String, Int> [persistent] }

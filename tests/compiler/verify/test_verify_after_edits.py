@@ -9,7 +9,6 @@ from collections import Counter
 from dataclasses import replace
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.check import check
 from somac.cli import result_cache
@@ -30,6 +29,7 @@ from somac.verify.model_cache import ModelCache
 from somac.verify.report import verdict_of
 from somart.core.protocols.capabilities import delivers
 from somart.operator_commands.status_line import StatusLine
+from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow
 

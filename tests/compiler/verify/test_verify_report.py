@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 
 import pytest
-from verify_programs import PARCEL, PARCEL_TOML, machine, report_on
 
 from somac.verify.json_report import json_report, summary
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import replica_lines, step_lines, summary_lines, text_report
+from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, machine, report_on
 
 WORKED_EXAMPLE = """\
 

@@ -8,7 +8,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from verify_programs import machine, report_on
 
 from somac.cli.verify_summary import (
     LINES_MAX,
@@ -24,14 +23,15 @@ from somac.verify import verify
 from somac.verify.finding_messages import entity_noun, summarize_report
 from somac.verify.findings import Finding
 from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import machine, report_on
+from tests.support.paths import TESTS
 
-ROOT = Path(__file__).parents[2]
 GOLDEN = Path(__file__).parent / "golden"
 EXAMPLES = ("pricing-paper", "jobqueue-paper", "chat", "pricing", "jobqueue")
 
 
 def page(example: str) -> VerifySummary:
-    path = ROOT / "tests" / "programs" / example / "app.cell"
+    path = TESTS / "programs" / example / "app.cell"
     loaded = load_text(path.read_text("utf-8"), "app.cell")
     assert loaded.program is not None
     return summary_from_report(

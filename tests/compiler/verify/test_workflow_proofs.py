@@ -1,7 +1,6 @@
 """Termination and rules across the steps of a workflow. Each proof has twins that have none."""
 
 import pytest
-from verify_programs import manifest_of
 
 from somac.check import check
 from somac.cli.commands import invoke
@@ -15,6 +14,7 @@ from somac.verify import verify
 from somac.verify.report import verdict_of
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from random import Random
 
-from verdict_programs import IDS, Sample
-from verdict_user_programs import REQUEST, USERS
+from tests.compiler.verify.verdict_programs import IDS, Sample
+from tests.compiler.verify.verdict_user_programs import REQUEST, USERS
 
 _IS_MOD = 'contains(caller.roles, "mod")'
 

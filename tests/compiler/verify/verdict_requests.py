@@ -12,15 +12,14 @@ from io import StringIO
 from random import Random
 from urllib.parse import quote
 
-from verdict_programs import Sample, mostly
-from verdict_trial import Deployment, Trial
-
 from somac.verify.report import verdict_of
 from somart.core.http.application import SiteOptions
 from somart.core.http.limits import DEFAULT_LIMITS
 from somart.core.http.request_parser import RequestParser
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.compiler.verify.verdict_programs import Sample, mostly
+from tests.compiler.verify.verdict_trial import Deployment, Trial
 
 IDS = ("", " ", "7", "o1", "all", "a.csv", "a-b", "a/b", "/", "..", "%41", "a;b", '"', " a", "é\n")
 IDS += ("static", "__soma")

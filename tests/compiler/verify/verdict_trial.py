@@ -11,10 +11,6 @@ from random import Random
 import msgspec
 import trio
 import trio.testing
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
-from verdict_programs import GOALS, IMPORTED_ROWS, generate
-from verify_programs import manifest_of
 
 from somac import codegen
 from somac.check import check
@@ -42,6 +38,10 @@ from somart.core.txn.caught_failures import result_of
 from somart.core.txn.transaction import CURRENT, fetched
 from somart.core.validation.request_type import request_value
 from somart.data_commands.row_import import ImportRequest, import_rows
+from tests.compiler.verify.verdict_programs import GOALS, IMPORTED_ROWS, generate
+from tests.compiler.verify.verify_programs import manifest_of
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 CALLS = 10
 ROUNDS = 12

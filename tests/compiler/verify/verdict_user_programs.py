@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from random import Random
 
-from verdict_programs import IDS, Sample, mostly
+from tests.compiler.verify.verdict_programs import IDS, Sample, mostly
 
 USERS = ("ann", "bob", "mod")
 """The last one has the role of its name."""

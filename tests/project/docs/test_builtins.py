@@ -6,17 +6,18 @@ import re
 import sys
 from pathlib import Path
 
-import forked
 import pytest
-from test_docs import MANIFEST, Shell
 
 from somac.cli.inspect_commands import explain_code
 from somac.frontend.builtin_types import FORMATTED
 from somac.frontend.builtins import BUILTINS, NATIVE
 from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import ROWS, SETTING, page
+from tests.project.docs.test_docs import MANIFEST, Shell
+from tests.support import forked
+from tests.support.paths import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs" / "reference" / "builtins.md"
+PAGE = ROOT / "docs" / "reference" / "builtins.md"
 MARK = "--- "
 SERVED = """
 cell Doubles {

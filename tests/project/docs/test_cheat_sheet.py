@@ -11,8 +11,6 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-import test_language
-from test_docs import LINK, ROOT, fences
 
 from somac.check.passes import check
 from somac.cli import run_command
@@ -21,6 +19,9 @@ from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
+from tests.project.docs import test_language
+from tests.project.docs.test_docs import LINK, fences
+from tests.support.paths import ROOT
 
 PATH = ROOT / "docs" / "reference" / "cheat-sheet.md"
 PAGE = PATH.read_text("utf-8")

@@ -28,16 +28,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import forked
 import pytest
-from ports import free_port
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support import forked
+from tests.support.paths import ROOT, TESTS
+from tests.support.ports import free_port
+
 PAGES = [
     *sorted(ROOT.glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "examples").glob("*/README.md")),
-    ROOT / "tests" / "programs" / "jobs" / "README.md",
+    TESTS / "programs" / "jobs" / "README.md",
 ]
 FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 MANIFEST = '[package]\nname = "shop"\nedition = "2028"\n'
@@ -91,7 +92,7 @@ class Shell:
 
     def __post_init__(self) -> None:
         (self.folder / "examples").symlink_to(ROOT / "examples")
-        (self.folder / "programs").symlink_to(ROOT / "tests" / "programs")
+        (self.folder / "programs").symlink_to(TESTS / "programs")
         self.environment = {
             **os.environ,
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",

@@ -9,7 +9,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from test_docs import ROOT, Fence, fences, type_pages
+
+from tests.project.docs.test_docs import Fence, fences, type_pages
+from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
 PIP_SECONDS = 400

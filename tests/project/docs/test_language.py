@@ -6,11 +6,13 @@ import re
 import sys
 from pathlib import Path
 
-import forked
 import pytest
-from test_docs import MANIFEST
 
-DOCS = Path(__file__).parents[2] / "docs"
+from tests.project.docs.test_docs import MANIFEST
+from tests.support import forked
+from tests.support.paths import ROOT
+
+DOCS = ROOT / "docs"
 LANGUAGE_PAGES = (
     "reference/language.md",
     "reference/cells.md",

@@ -8,9 +8,6 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-import test_builtins
-import test_language
-from test_docs import FENCE, LINK, ROOT, fences
 
 from somac.check.passes import check
 from somac.check.traps.synonyms import DEPRECATED
@@ -22,6 +19,9 @@ from somac.reference.entries import entries
 from somart.core.base import limits as runtime
 from somart.core.http.limits import DEFAULT_LIMITS as SERVER
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.project.docs import test_builtins, test_language
+from tests.project.docs.test_docs import FENCE, LINK, fences
+from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
 USER_PAGES = [
@@ -165,7 +165,7 @@ WITHOUT_OPENING_EXAMPLE = {
     "builtins.md": "it is generated, and test_builtins.py runs the example of each entry",
     "cheat-sheet.md": "the whole page is one project, which its last commands test",
     "diagnostics.md": "each entry has its own wrong and right program",
-    "editors.md": "its commands need an editor, and tests/editors runs them",
+    "editors.md": "its commands need an editor, and tests/compiler/editors runs them",
     "glossary.md": "it defines words",
     "limitations.md": "it lists what is absent",
     "limits.md": "it is a table of figures, which are compared with the code below",

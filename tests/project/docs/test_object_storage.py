@@ -8,10 +8,12 @@ from random import Random
 
 import httpx
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
-from postgres_server import wait_until
-from test_docs import MANIFEST, ROOT, fences
+
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.project.docs.test_docs import MANIFEST, fences
+from tests.support.paths import ROOT
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
 
 pytestmark = [
     pytest.mark.slow,

@@ -7,14 +7,14 @@ import runpy
 from pathlib import Path
 
 import pytest
-from browsers import NEEDED, opened_browser
-from test_docs import LINK
 
 from somac import __version__
 from somac.cli.doc import document_program
 from somac.docgen.static_site import SitePage, write_site
+from tests.project.docs.test_docs import LINK
+from tests.support.browser import NEEDED, opened_browser
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 read_pages = runpy.run_path(str(ROOT / "docs" / "build_site.py"))["read_pages"]
 PROGRAM = """// A shop with `prices`.
 cell Shop {

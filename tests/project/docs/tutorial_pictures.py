@@ -1,6 +1,6 @@
 """Runs the tutorial and regenerates its screenshots.
 
-    python tests/docs/tutorial_pictures.py [OUT]
+    python -m tests.project.docs.tutorial_pictures [OUT]
 
 In `docs/handbook/getting-started.md`, each screenshot links to the page that it shows. It is taken
 at that point of the tutorial, once the words quoted in its alt text have appeared. `OUT` is the
@@ -14,14 +14,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent)]
+from playwright.sync_api import Browser
 
-from browsers import opened_browser  # noqa: E402
-from playwright.sync_api import Browser  # noqa: E402
-from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
-
-from somart.core.base.dashboard_token import dashboard_token  # noqa: E402
+from somart.core.base.dashboard_token import dashboard_token
+from tests.project.docs.test_docs import SHELLS, Shell, fences, pattern, steps
+from tests.support.browser import opened_browser
+from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)

@@ -1,6 +1,6 @@
 # Servers on free ports, ended by their process ids. To be sourced; wants SOMA, WORK, `here` and `started=()`.
 
-free_port() { python3 "$here/../../ports.py"; }
+free_port() { python3 "$here/../../support/ports.py"; }
 
 end_all() {
     local one

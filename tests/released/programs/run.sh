@@ -24,7 +24,7 @@ stop() {
     server=
 }
 serve() { # program
-    port=$(python3 "$here/../../ports.py")
+    port=$(python3 "$here/../../support/ports.py")
     "$SOMA" serve "$1" -p "$port" --data "$WORK/data-$1" --quiet 2>"$WORK/log" &
     server=$!
     for _ in $(seq 300); do

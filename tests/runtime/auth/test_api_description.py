@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 from openapi_spec_validator import validate
-from served_programs import Served
 
 from somac.check.http.routes import route_errors
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somart.core.http.openapi import mounted_at
+from tests.runtime.auth.served_programs import Served
 
 FORM, MULTIPART = "application/x-www-form-urlencoded", "multipart/form-data"
 LOGIN = "grant_type=password&username=ann&password=p&scope=a+b"

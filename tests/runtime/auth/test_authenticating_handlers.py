@@ -9,7 +9,6 @@ import httpx
 import pytest
 import trio
 from openapi_spec_validator import validate
-from served_programs import Served
 from trio.testing import MemoryReceiveStream, MockClock, wait_all_tasks_blocked
 
 from somac.check import check
@@ -21,6 +20,7 @@ from somart.asgi import AsgiApp
 from somart.core.http.message import Request
 from somart.core.http.sse import EventStream
 from somart.core.http.websocket import SocketAccess
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Claims { team: String }

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from served_programs import Answer, Served
 
 from somac.manifest import AuthSection, Manifest, ServeSection, WebhookSection
 from somart.asgi.messages import client_address, request_of
@@ -18,6 +17,7 @@ from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.secrets import MissingSecret
 from somart.core.http.message import Request
 from somart.core.operations.dashboard.page import dashboard_page
+from tests.runtime.auth.served_programs import Answer, Served
 
 SHOP = """
 cell Shop {

@@ -10,7 +10,6 @@ import jwt
 import pytest
 import trio
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from served_programs import Served
 from trio.testing import MockClock
 
 from somac.manifest import parse_manifest
@@ -18,6 +17,7 @@ from somart.core.base import limits
 from somart.core.http.auth.secrets import MissingSecret
 from somart.core.http.message import Request
 from somart.tokens.bearer_tokens import IdentityProvider
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """cell Api {
     on login(name: String) [POST "/login", public] { issue_token(name, ["clerk"]) }

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import trio
-from served_programs import Served
 
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
 
 PICTURE = bytes(range(240, 256)) + b"\0{"
 PROGRAM = """

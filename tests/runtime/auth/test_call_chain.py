@@ -4,12 +4,12 @@ import io
 
 import pytest
 import trio
-from served_programs import Served
 
 from somart import SomaError
 from somart.cell_tests.runner import run_tests
 from somart.core.executor.admin.error_stats import decode_report, encode_report, report_of
 from somart.core.model.error_location import SHOWN_CALLERS, callers, render_error
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """cell Shop {
     on order(n: Int) {

@@ -6,7 +6,6 @@ from urllib.parse import quote
 
 import pytest
 import trio
-from served_programs import Served
 
 from somac.check.passes import check
 from somac.load import load_text
@@ -15,6 +14,7 @@ from somac.resolve.request_uses import reads_request_url
 from somart.core.http.message import Request
 from somart.core.http.trusted_proxies import TrustedProxies
 from somart.core.http.websocket import SocketAccess
+from tests.runtime.auth.served_programs import Served
 
 SITE = """
 cell type Label { name: String [max_length(5)] }

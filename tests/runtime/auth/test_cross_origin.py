@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from served_programs import Served
+
+from tests.runtime.auth.served_programs import Served
 
 SHOP = """
 cell Shop {

@@ -2,7 +2,8 @@
 
 import pytest
 from openapi_spec_validator import validate
-from served_programs import Served
+
+from tests.runtime.auth.served_programs import Served
 
 TILL = """
 cell type Line { price: Decimal, tip: Decimal?, weight: Float }

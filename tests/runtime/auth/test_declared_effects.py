@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 import trio
-from served_programs import Served
 
 from somac.check.passes import check
 from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
 
 FILES = """
 cell Files {

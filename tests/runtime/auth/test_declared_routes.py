@@ -5,7 +5,6 @@ import json
 import pytest
 import trio
 from openapi_spec_validator import validate
-from served_programs import Served
 
 from somac.check import check
 from somac.formatter import format_text
@@ -14,6 +13,7 @@ from somac.manifest import Manifest
 from somart.client import _request
 from somart.core.base.editions import LATEST
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
 
 SHOP = """
 cell type Item { name: String, cents: Int }

@@ -6,7 +6,8 @@ from functools import cache
 import pytest
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
-from served_programs import Served
+
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Reason { variants { Late = "late", Full = "full" } }

@@ -4,7 +4,6 @@ import json
 
 import pytest
 import trio
-from served_programs import Served
 
 from somart.core.base.dashboard_token import dashboard_token
 from somart.core.base.url_credentials import redacted, without_url_paths
@@ -13,6 +12,7 @@ from somart.core.http.message import Request
 from somart.core.http.websocket import SocketAccess
 from somart.core.node.options import ServeOptions
 from somart.core.node.startup_banner import banner
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """cell A {
     memory {

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from served_programs import Served
 
 from somac.manifest import load_manifest
 from somart.asgi.messages import request_of
@@ -22,6 +21,7 @@ from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.handshake import Hello
 from somart.core.std.connections import _listen
 from somart.core.validation.handler_signature import ValidationError
+from tests.runtime.auth.served_programs import Served
 
 SECRET = "s" * 40
 MANIFEST = """[auth.jwt]

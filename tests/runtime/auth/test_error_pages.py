@@ -1,7 +1,8 @@
 """An error value never becomes a page with a successful status."""
 
 import pytest
-from served_programs import Served
+
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell Pages {

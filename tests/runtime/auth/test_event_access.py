@@ -4,13 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from served_programs import Served
 from trio.testing import wait_all_tasks_blocked
 
 from somart.core.http.message import Request, TokenIdentity
 from somart.core.http.sse import EventStream
 from somart.core.http.websocket import SocketAccess
 from somart.core.txn.event_hub import Event
+from tests.runtime.auth.served_programs import Served
 
 STREAMS = """
     on audit() [role(admin)] { _orders() }

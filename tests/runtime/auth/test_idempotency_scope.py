@@ -3,9 +3,9 @@
 import hashlib
 
 import pytest
-from served_programs import Served
 
 from somart.core.storage.rows import TableEntry
+from tests.runtime.auth.served_programs import Served
 
 BANK = """
 cell Bank {

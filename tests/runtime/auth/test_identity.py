@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import jwt
 import pytest
 import trio
-from served_programs import Served
 from trio.testing import MemoryReceiveStream, MockClock, wait_all_tasks_blocked
 
 from somac.cli import run_command
@@ -19,6 +18,7 @@ from somart.core.http.sse import EventStream
 from somart.core.http.websocket import SocketAccess
 from somart.core.storage.interface import NotFetched
 from somart.embedded import open_app
+from tests.runtime.auth.served_programs import Served
 
 SECRET = "s" * 32
 TOML = '[package]\nname = "app"\nedition = "2028"\n[auth.jwt]\nsecret = "env:SECRET"\n'

@@ -11,7 +11,6 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from served_programs import Served
 
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest
@@ -22,6 +21,7 @@ from somart.core.http.auth.secrets import secret_of
 from somart.core.http.auth.sessions import SessionSigner, _signature
 from somart.core.txn.sessions import Session
 from somart.password_hashes.verification import verify_password
+from tests.runtime.auth.served_programs import Served
 
 DAY = 86_400.0
 HALL = "cell Hall { on mine(req: Request) [user] { req.user } }"

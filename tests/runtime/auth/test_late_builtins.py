@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from served_programs import Served
 
 from somac.check import check
 from somac.cli.commands import invoke
@@ -12,6 +11,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
+from tests.runtime.auth.served_programs import Served
 
 
 def result(text: str, edition: str | None = LATEST) -> object:

@@ -1,12 +1,12 @@
 """Rate limits that count only failures, have several keys or a claim, and can be reset."""
 
 import pytest
-from served_programs import Served
 
 from somac.check.passes import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core import parts
+from tests.runtime.auth.served_programs import Served
 
 API = """
 cell type Claims { tenant: String }

@@ -7,11 +7,11 @@ from typing import Any
 
 import anyio
 import pytest
-from served_programs import Served
 
 from somac.manifest import AuthSection, Manifest
 from somart.asgi import AsgiApp
 from somart.core.http.auth.api_keys import add_to_file, new_key
+from tests.runtime.auth.served_programs import Served
 
 HALL = """
 cell Hall {

@@ -11,10 +11,10 @@ from uuid import UUID
 import jwt
 import pytest
 import trio
-from served_programs import Served
-from test_bearer_tokens import KEYS, OWN, SECRET, manifest_of
 
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
+from tests.runtime.auth.test_bearer_tokens import KEYS, OWN, SECRET, manifest_of
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,6 @@ import json
 
 import pytest
 import trio
-from served_programs import Served
 
 from somac.check.passes import check
 from somac.cli import run_command
@@ -18,6 +17,7 @@ from somart.core.http.rate_limiter import RateLimited, RateLimiter
 from somart.core.http.websocket import SocketAccess
 from somart.core.model.rate_limits import RateLimit
 from somart.core.txn.transaction import Transaction
+from tests.runtime.auth.served_programs import Served
 
 API = """
 cell type Login { email: String, password: String }

@@ -6,12 +6,12 @@ from urllib.parse import unquote
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from served_programs import Served
 
 from somart.core.http.body_parsing import decode_percent
 from somart.core.http.message import RequestRejected
 from somart.core.http.response_builder import reply
 from somart.core.std import response
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Member { name: String, age: Int?, news: Bool, tags: List<String> }

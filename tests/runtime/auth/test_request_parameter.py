@@ -6,7 +6,6 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
-from served_programs import Served
 
 from somac.check import check
 from somac.cli import run_command
@@ -14,6 +13,7 @@ from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart.core.base.editions import LATEST
 from somart.core.operations.access_log import ServerLog
+from tests.runtime.auth.served_programs import Served
 
 SHOP = """
 cell Shop {

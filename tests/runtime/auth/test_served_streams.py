@@ -13,7 +13,6 @@ from contextlib import closing
 from http.client import HTTPResponse
 from pathlib import Path
 
-import forked
 import pytest
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import (
@@ -26,6 +25,7 @@ from wsproto.events import (
 )
 
 from somart.core.http.auth.api_keys import add_to_file, new_key
+from tests.support import forked
 
 HALL = """
 cell Hall {

@@ -1,7 +1,8 @@
 """`sign_out` revokes sessions on the server, not only in the browser."""
 
 import pytest
-from served_programs import Served
+
+from tests.runtime.auth.served_programs import Served
 
 SHOP = """
 cell Shop {

@@ -3,9 +3,9 @@
 import hmac
 
 import pytest
-from served_programs import Served
 
 from somac.manifest import Manifest, WebhookSection
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell Pay {

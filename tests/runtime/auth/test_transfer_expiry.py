@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from served_programs import Served
 from trio.testing import MockClock
 
 from somac.manifest import parse_manifest
@@ -15,6 +14,7 @@ from somart.core import parts
 from somart.core.http.auth import passwords
 from somart.core.http.incoming_body import IncomingBody
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
 
 pytestmark = pytest.mark.slow
 

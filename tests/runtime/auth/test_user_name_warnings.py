@@ -1,10 +1,10 @@
 """`soma check` reports the handlers that can give a caller the name of a provider's user."""
 
 import pytest
-from test_bearer_tokens import OWN, manifest_of
 
 from somac.check import check
 from somac.load import load_text
+from tests.runtime.auth.test_bearer_tokens import OWN, manifest_of
 
 PASSWORD = 'on f(name: String) [POST "/f", public] { hash_password(name)  sign_in(NAME) }'
 PLAIN = PASSWORD.replace("NAME", "name")

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 from openapi_spec_validator import validate
-from served_programs import Served
 
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest, WebhookSection
 from somart.core.http.auth.api_keys import new_key
+from tests.runtime.auth.served_programs import Served
 
 SHOP = """
 cell type Order { id: String  amount: Int  note: String? }

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from gauge_program import PROGRAM, Clock
-from restartable_apps import Machine
 
 from somart import App, ProgramSpec, StandaloneEngine
+from tests.runtime.core.gauge_program import PROGRAM, Clock
+from tests.runtime.core.restartable_apps import Machine
 
 
 @pytest.fixture

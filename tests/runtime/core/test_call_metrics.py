@@ -8,10 +8,10 @@ import pytest
 import trio
 from hypothesis import given
 from hypothesis import strategies as st
-from restartable_apps import compiled
 
 from somart import App
 from somart.core.txn.call_metrics import BOUNDS, HandlerName, quantile
+from tests.runtime.core.restartable_apps import compiled
 
 SOURCE = """
 cell Shop {

@@ -7,16 +7,16 @@ from random import Random
 from typing import Any
 
 import pytest
-from gauge_program import Clock
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.executor.admin.node_overview import state_of
 from somart.core.txn.entity_state_machine import Machine
 from somart.sim.disk import SimulatedDisk
+from tests.runtime.core.gauge_program import Clock
+from tests.runtime.core.restartable_apps import compiled
 
 SPEC = compiled("""
 cell Lamps {

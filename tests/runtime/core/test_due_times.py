@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from restartable_apps import BEGIN, Machine, compiled
 
 from somart import SomaError
+from tests.runtime.core.restartable_apps import BEGIN, Machine, compiled
 
 BILLS = """
 cell Bills {

@@ -7,13 +7,13 @@ from functools import cache
 import pytest
 import trio
 import trio.testing
-from restartable_apps import compiled
 
 from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.base.editions import LATEST
+from tests.runtime.core.restartable_apps import compiled
 
 ROWS = 6
 PROGRAM = """

@@ -11,10 +11,10 @@ from types import FrameType
 from typing import Any
 
 import pytest
-from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, StandaloneEngine
 from somart.core.backends.sqlite.database import Database, storage_error
+from tests.runtime.core.gauge_program import Clock
 
 CAPACITY = 6
 RETAIN = 40

@@ -9,9 +9,9 @@ from typing import Any
 import apsw
 import pytest
 import trio
-from gauge_program import PROGRAM
 
 from somart import App, StandaloneEngine
+from tests.runtime.core.gauge_program import PROGRAM
 
 
 class Disk(apsw.VFS):

@@ -13,7 +13,6 @@ import pytest
 import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.executor.admin.entity_view import describe_entity
@@ -21,6 +20,7 @@ from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.operator_actions import TIMER, manual_transition
 from somart.core.jobs.timers import decide_timer, schedule_of
 from somart.core.storage.entities import HistoryRecord
+from tests.runtime.core.restartable_apps import compiled
 
 SOURCE = """
 cell Lamps {

@@ -12,7 +12,6 @@ import apsw
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.history.archive import TOP, hash_of
@@ -23,6 +22,7 @@ from somart.core.base import limits
 from somart.core.context.call_context import CallContext
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
+from tests.runtime.core.restartable_apps import compiled
 
 KEEP = 4
 SOURCE = """

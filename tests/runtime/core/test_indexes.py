@@ -15,8 +15,6 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from index_audit import drop_stored_indexes, finish_indexes, index_mismatches, indexes_of
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.sqlite.disk_health import storage_error
@@ -28,6 +26,13 @@ from somart.core.storage.interface import RunPlan
 from somart.core.storage.range_reads import RangeRead
 from somart.core.txn.replay_recording import Recording
 from somart.core.txn.transaction import CURRENT, Transaction, drive
+from tests.runtime.core.restartable_apps import compiled
+from tests.system.simulation.index_audit import (
+    drop_stored_indexes,
+    finish_indexes,
+    index_mismatches,
+    indexes_of,
+)
 
 TEXT = """
 cell Shop {

@@ -12,9 +12,16 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from index_audit import indexes_of
-from restartable_apps import compiled
-from test_indexes import (
+
+from somart import App, StandaloneEngine
+from somart.core.backends.sqlite.disk_health import storage_error
+from somart.core.backends.sqlite.table_rows import SqlRows
+from somart.core.backends.tables.reader import TableReader
+from somart.core.base import limits
+from somart.core.jobs.maintenance import sweep
+from somart.core.storage.index_ranges import IndexRange
+from tests.runtime.core.restartable_apps import compiled
+from tests.runtime.core.test_indexes import (
     TEXT,
     are_complete,
     audit,
@@ -25,14 +32,7 @@ from test_indexes import (
     play,
     rebuild,
 )
-
-from somart import App, StandaloneEngine
-from somart.core.backends.sqlite.disk_health import storage_error
-from somart.core.backends.sqlite.table_rows import SqlRows
-from somart.core.backends.tables.reader import TableReader
-from somart.core.base import limits
-from somart.core.jobs.maintenance import sweep
-from somart.core.storage.index_ranges import IndexRange
+from tests.system.simulation.index_audit import indexes_of
 
 ENDING = compiled(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))
 LASTING = compiled(TEXT.replace("[ephemeral]", "[persistent]", 1))

@@ -15,9 +15,6 @@ import pytest
 import somart.std
 import trio
 import trio.testing
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
-from restartable_apps import compiled
 
 from somart import App
 from somart.core.base import limits
@@ -28,6 +25,9 @@ from somart.core.jobs.job_admin import list_jobs
 from somart.core.storage.hints import hinted
 from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.runtime.core.restartable_apps import compiled
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 PROGRAM = """
 cell A {

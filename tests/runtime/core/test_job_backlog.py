@@ -9,7 +9,6 @@ from functools import cache
 import pytest
 import trio
 import trio.testing
-from restartable_apps import compiled
 
 from somart import App, StandaloneEngine
 from somart.core.base import limits
@@ -21,6 +20,7 @@ from somart.core.jobs.outbox_feed import OutboxFeed
 from somart.core.jobs.running_job import RunningJob
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.job_outbox import decode_job
+from tests.runtime.core.restartable_apps import compiled
 
 MANY = 300
 """Enough rows for a table to have indexes."""

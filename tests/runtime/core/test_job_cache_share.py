@@ -2,12 +2,11 @@
 
 from types import SimpleNamespace
 
-from restartable_apps import compiled
-
 from somart import App, StandaloneEngine
 from somart.core.base import limits
 from somart.core.model.slot_properties import SlotRules
 from somart.postgres.store.cache import Cache
+from tests.runtime.core.restartable_apps import compiled
 
 PROGRAM = """
 cell A {

@@ -2,12 +2,12 @@
 
 import pytest
 import trio
-from test_job_attempts import program, run
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.jobs.job_admin import drop, drop_pending
 from somart.core.jobs.running_job import RunningJob
+from tests.runtime.core.test_job_attempts import program, run
 
 __all__ = ["run"]
 

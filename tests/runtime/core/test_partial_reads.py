@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from gauge_program import Clock
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.sqlite.database import Database
 from somart.core.base import limits
 from somart.standalone.backup import BackupSnapshot
+from tests.runtime.core.gauge_program import Clock
+from tests.runtime.core.restartable_apps import compiled
 
 ROWS = 400
 FEW = 40

@@ -9,11 +9,11 @@ from typing import Any
 
 import apsw
 import pytest
-from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
 from somart.core.model.slot_properties import PLAIN
 from somart.core.txn.transaction import CURRENT
+from tests.runtime.core.gauge_program import Clock
 
 SECRET = "attack at dawn"
 

@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from restartable_apps import compiled
-from test_indexes import disturbed
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.storage.interface import RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
+from tests.runtime.core.restartable_apps import compiled
+from tests.runtime.core.test_indexes import disturbed
 
 PROGRAM = """
 cell Shop {{

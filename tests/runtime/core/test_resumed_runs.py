@@ -6,11 +6,11 @@ from functools import cache
 
 import pytest
 import trio
-from restartable_apps import compiled
 
 from somart import App, StandaloneEngine
 from somart.core.base import limits
 from somart.core.jobs.timers import begin, run_timers, schedule_of
+from tests.runtime.core.restartable_apps import compiled
 
 pytestmark = pytest.mark.slow
 

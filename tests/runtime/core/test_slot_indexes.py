@@ -1,7 +1,6 @@
 """A slot's indexes hold what the program sees, whatever form the rows are stored in."""
 
 import pytest
-from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.tables.reader import TableReader
@@ -9,6 +8,7 @@ from somart.core.model.index_spec import parse_index
 from somart.core.storage.cursor import count
 from somart.core.storage.rows import TableEntry
 from somart.core.values import Variant
+from tests.runtime.core.restartable_apps import compiled
 
 SPEC = compiled(
     """

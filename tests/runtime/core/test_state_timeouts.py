@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
-from restartable_apps import Machine, compiled
 
 from somart import SomaError
 from somart.core.jobs.timeout_backfill import Backfill
 from somart.core.model.program_spec import TimerInfo
 from somart.core.model.timeout_identity import TimeoutMarks, keyed_timeouts
+from tests.runtime.core.restartable_apps import Machine, compiled
 
 SHOP = """
 cell Shop {

@@ -12,7 +12,6 @@ from typing import Any
 import apsw
 import pytest
 import trio
-from gauge_program import Clock
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -35,6 +34,7 @@ from somart.core.base import limits
 from somart.core.storage.interface import KeyRange
 from somart.core.storage.rows import TableEntry
 from somart.sim.disk import SimulatedDisk, SimulatedRows
+from tests.runtime.core.gauge_program import Clock
 
 PERSISTENT = Prop("persistent")
 KINDS = {

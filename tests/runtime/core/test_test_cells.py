@@ -6,11 +6,11 @@ import io
 from collections.abc import Callable
 
 import pytest
-from gauge_program import PROGRAM
 
 from somart import Cell, ProgramSpec, Value, test_property
 from somart.cell_tests.runner import run_tests
 from somart.core.errors import type_error
+from tests.runtime.core.gauge_program import PROGRAM
 
 
 def test_the_report_is_as_specified() -> None:

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 import trio
 import trio.testing
-from gauge_program import Gauge
 
 from somart import App, TimerInfo
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.jobs.timers import Timer, TimerSchedule, run_timers
+from tests.runtime.core.gauge_program import Gauge
 
 Start = Callable[..., App]
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import subprocess
 import sys
@@ -14,7 +13,6 @@ import apsw
 import pytest
 import trio
 import trio.testing
-from gauge_program import Clock
 
 from somart import (
     App,
@@ -30,6 +28,7 @@ from somart import (
 from somart.core.backends.sqlite.database import Database, storage_error
 from somart.core.errors import require_failed
 from somart.core.model.slot_properties import PLAIN
+from tests.runtime.core.gauge_program import Clock
 
 PERSISTENT = (Prop("persistent"),)
 
@@ -424,11 +423,10 @@ def test_events_arrive_after_the_commit_and_slow_subscribers_are_dropped(
 
 CHILD = """
 import sys
-sys.path.insert(0, sys.argv[2])
-from test_transactions import BANK
+from tests.runtime.core.test_transactions import BANK
 from somart import App, StandaloneEngine
 app = App(BANK, StandaloneEngine(sys.argv[1]))
-number = int(sys.argv[3])
+number = int(sys.argv[2])
 while True:
     number += 1
     app.call("Bank", "put", [str(number), number])
@@ -440,7 +438,7 @@ while True:
 def test_acknowledged_writes_survive_sigkill(tmp_path: Path) -> None:
     acknowledged = 0
     for _ in range(3):
-        arguments = [str(tmp_path), os.path.dirname(__file__), str(acknowledged)]
+        arguments = [str(tmp_path), str(acknowledged)]
         with subprocess.Popen(
             [sys.executable, "-c", CHILD, *arguments], stdout=subprocess.PIPE, text=True
         ) as child:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from embedding_programs import ORDERS, compiled
 
 from somart import ProgramSpec
+from tests.runtime.embedding.embedding_programs import ORDERS, compiled
 
 
 @pytest.fixture(scope="session")

@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-HERE = Path(__file__).parent
 SHOP = """
 cell Shop {
     memory { stock: Map<String, Int> [persistent] }
@@ -90,7 +89,7 @@ def serving(
         process = subprocess.Popen(
             [sys.executable, "-m", *words, name],
             cwd=dist,
-            env={**os.environ, "SOMA_DATA": str(data), "PYTHONPATH": f"{dist}:{HERE}"},
+            env={**os.environ, "SOMA_DATA": str(data), "PYTHONPATH": str(dist)},
             pass_fds=[listener.fileno()],
         )
         try:

@@ -12,13 +12,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from shop_servers import SERVERS, SHOP, Answer, Server, serving
 from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 
 from somac.cli import run_command
 from somart.core.backends.sqlite.database import Database
 from somart.core.base.limits import LOCK_WAIT_MS
+from tests.runtime.embedding.shop_servers import SERVERS, SHOP, Answer, Server, serving
 
 pytestmark = pytest.mark.slow
 
@@ -213,7 +213,9 @@ def test_gunicorn_reloads_with_an_open_stream(worker: str, dist: Path, tmp_path:
 
 
 def test_it_can_be_mounted_in_a_framework(dist: Path, tmp_path: Path) -> None:
-    with serving(dist, tmp_path, SERVERS["uvicorn"], "mounted_shop:application") as server:
+    with serving(
+        dist, tmp_path, SERVERS["uvicorn"], "tests.runtime.embedding.mounted_shop:application"
+    ) as server:
         answer = server.ask("POST", "/shop/put", b'{"item": "pen", "level": 3}')
         assert (answer.status, answer.headers["x-signed"]) == (200, "yes")
         assert json.loads(answer.body) == {"item": "pen", "level": 3}

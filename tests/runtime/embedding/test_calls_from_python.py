@@ -19,8 +19,6 @@ import trio
 from somart import ProgramSpec, SomaError
 from somart.embedded import EmbeddedApp, open_app
 
-HERE = Path(__file__).parent
-
 
 def test_handlers_are_functions_of_their_cell(orders: ProgramSpec, tmp_path: Path) -> None:
     with open_app(orders, tmp_path / "data") as app:
@@ -203,7 +201,7 @@ def test_timers_run_when_enabled(orders: ProgramSpec) -> None:
 
 PREFACE = """
 import os, sys
-from embedding_programs import ORDERS, compiled
+from tests.runtime.embedding.embedding_programs import ORDERS, compiled
 from somart import SomaError
 from somart.embedded import open_app
 app = open_app(compiled(ORDERS), sys.argv[1])
@@ -214,7 +212,7 @@ app.Orders.add("n")
 def python(script: str, data: Path) -> str:
     """Run a script that opens an app, require a clean exit, and return its output."""
     command = [sys.executable, "-c", PREFACE + script, str(data)]
-    done = subprocess.run(command, cwd=HERE, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
     return done.stdout
 

@@ -10,13 +10,13 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from embedding_programs import compiled
 
 from somac.cli import run_command
 from somart import SomaError
 from somart.core.node import manual_clock
 from somart.core.schema.check import identify
 from somart.testing import TestApp
+from tests.runtime.embedding.embedding_programs import compiled
 
 OFFERS = """
 cell Offers {

@@ -16,11 +16,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from browsers import CHROMIUM, opened_browser
-from ports import free_port
-from test_node import HANDSHAKE, RunningNode, node, read_until
 
-PAGE = Path(__file__).parents[2] / "docs" / "reference" / "deployment-files.md"
+from tests.runtime.http.test_node import HANDSHAKE, RunningNode, node, read_until
+from tests.support.browser import CHROMIUM, opened_browser
+from tests.support.paths import ROOT
+from tests.support.ports import free_port
+
+PAGE = ROOT / "docs" / "reference" / "deployment-files.md"
 NGINX = shutil.which("nginx", path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin")
 START_SECONDS = 60
 _PAUSE = threading.Event()  # never set

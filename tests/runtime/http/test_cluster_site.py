@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from serve_cells import PROGRAM, run, serving
 
 from somart import App, SomaError
 from somart.cluster.log_messages import (
@@ -30,6 +29,7 @@ from somart.core.http.message import Request, Response
 from somart.core.http.response_builder import error_reply
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.runtime.http.serve_cells import PROGRAM, run, serving
 
 
 @pytest.mark.parametrize(

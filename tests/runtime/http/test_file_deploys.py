@@ -4,12 +4,12 @@ import subprocess
 import sys
 
 import pytest
-from node_processes import wait_until
-from test_streamed_files import Drive
 
 from somac.cli import run_command
 from somart.core.model.stored_types import WireOptions
 from somart.core.schema.model import to_json
+from tests.backends.postgres.node_processes import wait_until
+from tests.runtime.http.test_streamed_files import Drive
 
 pytestmark = pytest.mark.slow
 

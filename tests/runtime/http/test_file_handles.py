@@ -7,8 +7,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
 import pytest
-from node_processes import wait_until
-from test_streamed_files import MIB, SMALL, backend, start  # noqa: F401
+
+from tests.backends.postgres.node_processes import wait_until
+from tests.runtime.http.test_streamed_files import MIB, SMALL, backend, start  # noqa: F401
 
 pytestmark = pytest.mark.slow
 

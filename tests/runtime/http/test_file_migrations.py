@@ -4,12 +4,12 @@ import hashlib
 import json
 
 import pytest
-from node_processes import wait_until
-from test_file_deploys import failed_start, project, start  # noqa: F401
-from test_streamed_files import SMALL
 
 from somac.cli import run_command
 from somart.core.values.file_references import ID_PREFIX
+from tests.backends.postgres.node_processes import wait_until
+from tests.runtime.http.test_file_deploys import failed_start, project, start  # noqa: F401
+from tests.runtime.http.test_streamed_files import SMALL
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,8 @@ from threading import Thread
 
 import psycopg
 import pytest
-from test_streamed_files import ANN, LARGE, Drive
+
+from tests.runtime.http.test_streamed_files import ANN, LARGE, Drive
 
 pytestmark = pytest.mark.slow
 

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 import trio
 import trio.testing
-from serve_cells import Client, Harness, opening_of_a_bus, run, serving
 
 from somart.core.http import socket_streams
 from somart.core.http.application import SiteOptions
 from somart.core.http.limits import ServeLimits
 from somart.core.operations.access_log import ServerLog
+from tests.runtime.http.serve_cells import Client, Harness, opening_of_a_bus, run, serving
 
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"
 THREE = b'{"result": 3}'

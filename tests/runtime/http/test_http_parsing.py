@@ -7,10 +7,10 @@ from itertools import pairwise
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from serve_cells import opening_of_a_bus
 
 from somart.core.http.limits import ServeLimits
 from somart.core.http.request_parser import RequestParser
+from tests.runtime.http.serve_cells import opening_of_a_bus
 
 HOST = b"Host: here\r\n"
 POST = b"POST /x HTTP/1.1\r\n" + HOST

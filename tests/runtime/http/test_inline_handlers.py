@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 import trio
 import trio.testing
-from serve_cells import Client, Harness, run, serving
 
 from somart import StandaloneEngine
 from somart.core.backends.sqlite.database import Changes, Database, storage_error
@@ -21,6 +20,7 @@ from somart.core.http.limits import ServeLimits
 from somart.core.http.message import Request
 from somart.core.operations.access_log import ServerLog
 from somart.core.storage.interface import Conflict
+from tests.runtime.http.serve_cells import Client, Harness, run, serving
 
 CLIENTS = 20
 

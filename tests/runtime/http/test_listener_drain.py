@@ -9,12 +9,12 @@ import sys
 
 import pytest
 import trio
-from serve_cells import run, serving
 from trio.testing import MockClock
 
 from somart.core.http.limits import ServeLimits
 from somart.core.http.listener_drain import block_new_connections
 from somart.core.http.server import HttpServer
+from tests.runtime.http.serve_cells import run, serving
 
 SYN_SENT = b"\x02"  # of TCP_INFO's first field
 SECONDS = 10

@@ -7,7 +7,6 @@ from functools import cache
 
 import pytest
 import trio
-from serve_cells import Harness, run, serving
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -16,6 +15,7 @@ from somart import SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor import call_queue
 from somart.core.http.limits import ServeLimits
+from tests.runtime.http.serve_cells import Harness, run, serving
 
 SOURCE = """cell App {
     memory { n: Map<String, Int> [persistent] }

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from serve_cells import Shop, run, serving
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -22,6 +21,7 @@ from somart.core.context import trace_context
 from somart.core.jobs.timers import RUN, apply_decision, schedule_of
 from somart.core.operations.access_log import LogFile, ServerLog
 from somart.core.operations.log_format import JSON, split_level
+from tests.runtime.http.serve_cells import Shop, run, serving
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"

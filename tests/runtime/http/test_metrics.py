@@ -7,12 +7,12 @@ import json
 import pytest
 from prometheus_client import openmetrics, parser
 from prometheus_client.openmetrics import parser as open_parser
-from serve_cells import run, serving
 
 from somart.core.base.metrics import COUNTER, MetricFamily, MetricSample
 from somart.core.context.call_context import CallContext
 from somart.core.http.application import SiteOptions
 from somart.core.operations.prometheus import exposition
+from tests.runtime.http.serve_cells import run, serving
 
 OPEN = "Accept: application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
 

@@ -13,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-import forked
 import pytest
 
 from somart import ProgramSpec
@@ -21,10 +20,14 @@ from somart.core.base.version import VERSION
 from somart.core.http.application import served_cell
 from somart.core.node.options import make_parser, options_of
 from somart.core.node.process import main
+from tests.support import forked
 
-HERE = Path(__file__).parent
-RUN = "import sys; from serve_cells import PROGRAM; from somart.core.node.process import main; "
-RUN += "sys.exit(main(PROGRAM, sys.argv[1:]))"
+RUN = """
+import sys
+from somart.core.node.process import main
+from tests.runtime.http.serve_cells import PROGRAM
+sys.exit(main(PROGRAM, sys.argv[1:]))
+"""
 
 
 def said(line: str) -> str:
@@ -62,7 +65,7 @@ def node(
     data: Path, *options: str, program: Sequence[str] = (sys.executable, "-c", RUN)
 ) -> Iterator[RunningNode]:
     command = [*program, "-p", "0", "--data", str(data), *options]
-    process = forked.Popen(command, stderr=subprocess.PIPE, text=True, cwd=HERE)
+    process = forked.Popen(command, stderr=subprocess.PIPE, text=True)
     assert process.stderr is not None
     try:
         lines: list[str] = []
@@ -288,7 +291,7 @@ def test_slow_readers_and_large_responses_over_a_socket(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_port_in_use_is_an_error(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    from serve_cells import PROGRAM
+    from tests.runtime.http.serve_cells import PROGRAM
 
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]

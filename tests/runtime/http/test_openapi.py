@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
-from serve_cells import run, serving
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import ProgramSpec
 from somart.core.base.editions import LATEST
+from tests.runtime.http.serve_cells import run, serving
 
 SHOP = """
 cell Shop {

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from serve_cells import Client, Harness, run, serving
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -18,6 +17,7 @@ from somart.core.http.application import SiteOptions
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.jobs.dispatcher import JobDispatcher
+from tests.runtime.http.serve_cells import Client, Harness, run, serving
 
 SOURCE = """
 cell Till {

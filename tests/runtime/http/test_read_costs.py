@@ -8,7 +8,6 @@ import re
 from functools import cache
 
 import pytest
-from serve_cells import run, serving
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -18,6 +17,7 @@ from somart.core.base.editions import LATEST
 from somart.core.errors import READ_LIMIT
 from somart.core.http.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
+from tests.runtime.http.serve_cells import run, serving
 
 SOURCE = """
 cell Shop {

@@ -10,7 +10,8 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from node_processes import NodeProcess, wait_until
+
+from tests.backends.postgres.node_processes import NodeProcess, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 import trio
-from serve_cells import Harness, run, serving
 from trio.testing import memory_stream_pair, wait_all_tasks_blocked
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import (
@@ -29,6 +28,7 @@ from somart.core.context import trace_context
 from somart.core.http.application import SiteOptions
 from somart.core.http.limits import ServeLimits
 from somart.core.http.websocket import SocketServer
+from tests.runtime.http.serve_cells import Harness, run, serving
 
 
 class SocketClient:

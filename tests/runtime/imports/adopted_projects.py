@@ -5,9 +5,9 @@ from contextlib import closing
 
 import apsw
 import psycopg
-from import_service import Service
 
 from somac.cli import run_command
+from tests.runtime.imports.import_service import Service
 
 
 def connect(source):

@@ -3,7 +3,6 @@
 from functools import partial
 
 import trio
-from sharded_nodes import compiled
 
 from somac.cli.export import export_data
 from somac.cli.import_data import _send
@@ -14,6 +13,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.schema.start import check_schema_once
 from somart.data_commands.row_import import import_rows
 from somart.standalone.backup import standalone_backup
+from tests.backends.postgres.sharded_nodes import compiled
 
 
 class Service:

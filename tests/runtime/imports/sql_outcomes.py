@@ -16,12 +16,12 @@ from typing import Any, NamedTuple
 
 import apsw
 import psycopg
-from adopted_projects import connect
 
 from somac.cli import run_command
 from somac.cli.export import compiled_program
 from somart import SomaError
 from somart.embedded import open_app
+from tests.runtime.imports.adopted_projects import connect
 
 FAMILIES, WRITES_BEFORE, WRITES_AFTER = 3, 25, 40
 

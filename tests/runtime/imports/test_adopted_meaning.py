@@ -1,14 +1,14 @@
 """What `soma new --from` carries over or lists, and the options that select tables."""
 
 import pytest
-from adopted_projects import create_project, execute, exported
-from import_service import Service
-from postgres_server import database_name
 
 from somac.cli import run_command
 from somac.cli.export import compiled_program
 from somart import SomaError
 from somart.embedded import open_app
+from tests.runtime.imports.adopted_projects import create_project, execute, exported
+from tests.runtime.imports.import_service import Service
+from tests.support.postgres import database_name
 
 pytestmark = pytest.mark.slow
 

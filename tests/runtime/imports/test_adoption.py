@@ -4,15 +4,15 @@ from base64 import b64encode
 from hashlib import pbkdf2_hmac
 
 import pytest
-from adopted_projects import create_project, execute, exported
-from import_service import Service
-from node_processes import NodeProcess
 
 from somac.cli import run_command
 from somac.cli.export import compiled_program
 from somart import SomaError
 from somart.core.base import limits
 from somart.embedded import open_app
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.runtime.imports.adopted_projects import create_project, execute, exported
+from tests.runtime.imports.import_service import Service
 
 pytestmark = pytest.mark.slow
 

@@ -8,10 +8,10 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-from adopted_projects import connect, create_project, exported
 
 from somac.cli import run_command
 from somac.data.sql import field_types
+from tests.runtime.imports.adopted_projects import connect, create_project, exported
 
 pytestmark = pytest.mark.slow
 

@@ -2,9 +2,10 @@
 
 import sys
 
-import forked
 import pytest
-from node_processes import NodeProcess
+
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support import forked
 
 SHOP = """cell type User { id: Int, email: String, partner: Int }
 cell Shop {

@@ -5,11 +5,11 @@ import http.client
 import json
 
 import pytest
-from node_processes import NodeProcess, wait_until
 
 from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.backends.postgres.node_processes import NodeProcess, wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -9,14 +9,14 @@ from random import Random
 from uuid import UUID
 
 import pytest
-from adopted_projects import connect, create_project, execute
-from import_service import Service
-from soak_cases import ci_keeps
-from test_adoption_law import NAMES, create_table, quoted
 
 from somac.cli import run_command
 from somac.cli.export import ExportOptions, export_data, output_of
 from somac.data.sql.snapshot import open_snapshot
+from tests.runtime.imports.adopted_projects import connect, create_project, execute
+from tests.runtime.imports.import_service import Service
+from tests.runtime.imports.test_adoption_law import NAMES, create_table, quoted
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 

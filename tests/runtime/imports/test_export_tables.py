@@ -8,12 +8,12 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from adopted_projects import connect, execute
-from import_service import Service
 
 from somac.cli import run_command
 from somac.cli.export import ExportOptions, export_data, output_of
 from somart.core.values import Variant
+from tests.runtime.imports.adopted_projects import connect, execute
+from tests.runtime.imports.import_service import Service
 
 pytestmark = pytest.mark.slow
 

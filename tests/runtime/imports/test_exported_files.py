@@ -7,10 +7,10 @@ from random import Random
 
 import httpx
 import pytest
-from node_processes import NodeProcess
-from ports import free_port
 
 from somac.cli import run_command
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

@@ -3,14 +3,14 @@
 from contextlib import ExitStack
 
 import pytest
-from adopted_projects import execute
-from import_service import Service
-from node_processes import NodeProcess
-from ports import free_port
 
 from somac.cli import run_command
 from somart import SomaError
 from somart.core.base import limits
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.runtime.imports.adopted_projects import execute
+from tests.runtime.imports.import_service import Service
+from tests.support.ports import free_port
 
 SHOP = """cell type Order { id: Int, status: String }
 cell Shop {

@@ -1,9 +1,9 @@
 """A write under a new id never replaces a row."""
 
 import pytest
-from import_service import Service
 
 from somart import SomaError
+from tests.runtime.imports.import_service import Service
 
 SOURCE = """
 cell type Draft { name: String }

@@ -6,11 +6,11 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from import_service import Service
 
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.imports.import_service import Service
 
 SOURCE = """
 cell type User {

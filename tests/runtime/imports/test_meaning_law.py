@@ -1,7 +1,8 @@
 """Writes and lookups have the same outcome in SQL and in the adopted program, unless listed."""
 
 import pytest
-from sql_outcomes import WRITES_AFTER, compare
+
+from tests.runtime.imports.sql_outcomes import WRITES_AFTER, compare
 
 pytestmark = pytest.mark.slow
 

@@ -3,16 +3,16 @@
 import sys
 from random import Random
 
-import forked
 import pytest
-from adopted_projects import connect, create_project, execute, exported
-from import_service import Service
-from node_processes import NodeProcess
 
 from somac.cli import run_command
 from somac.data import import_mirror
 from somart import SomaError
 from somart.core.base import limits
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.runtime.imports.adopted_projects import connect, create_project, execute, exported
+from tests.runtime.imports.import_service import Service
+from tests.support import forked
 
 SHOP = """cell type User { id: Int, email: String [max_length(9)], boss: Int? }
 cell type Post { author: Int, number: Int }

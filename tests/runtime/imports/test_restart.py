@@ -2,13 +2,13 @@
 
 import pytest
 import trio
-from import_service import Service
 
 from somart import App
 from somart.cluster.bootstrap import ClusterNode
 from somart.core.migrations.runner import run_pending
 from somart.core.node.options import ServeOptions
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.imports.import_service import Service
 
 SOURCE = """cell Shop {
     memory { notes: Map<Int, String> [persistent] }
@@ -19,7 +19,7 @@ SOURCE = """cell Shop {
 
 @pytest.mark.parametrize("level", ["causal", "eventual"])
 def test_ids_continue_above_the_imported_ones(level, tmp_path):
-    """A `strong` cell needs running nodes: see tests/cluster/test_imported_ids.py."""
+    """A `strong` cell needs running nodes: see tests/backends/cluster/test_imported_ids.py."""
     (tmp_path / "notes.csv").write_text("id,value\n7,hello\n")
     shop = Service(SOURCE.replace("LEVEL", level), data=tmp_path / "data")
     with shop.app:

@@ -8,10 +8,10 @@ from decimal import Decimal
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-from import_service import Service
 
 from somac.data.table_cells import identity
 from somart.core.values import Variant
+from tests.runtime.imports.import_service import Service
 
 pytestmark = pytest.mark.slow
 

@@ -1,11 +1,11 @@
 """An adopted database is changed through routes, and exported back into its own schema."""
 
 import pytest
-from adopted_projects import connect, create_project, execute
-from node_processes import NodeProcess
-from ports import free_port
 
 from somac.cli import run_command
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.runtime.imports.adopted_projects import connect, create_project, execute
+from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

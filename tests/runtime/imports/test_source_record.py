@@ -6,8 +6,6 @@ from types import SimpleNamespace
 import apsw
 import psycopg
 import pytest
-from adopted_projects import execute
-from import_service import Service
 
 from somac.cli import run_command
 from somac.data.source_record import RECORD_FILE, SourceRecord
@@ -15,6 +13,8 @@ from somac.data.sql import snapshot
 from somac.data.sql.names import snake_case
 from somac.data.sql.selection import Selection
 from somart import SomaError
+from tests.runtime.imports.adopted_projects import execute
+from tests.runtime.imports.import_service import Service
 
 SHOP = """cell type Order { id: Int, note: String? }
 cell Shop { memory { orders: Map<Int, Order> [persistent] } }"""

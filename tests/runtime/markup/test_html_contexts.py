@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from marked_programs import app_of, codes, page
 
 from somart.core.errors import SomaError
+from tests.runtime.markup.marked_programs import app_of, codes, page
 
 VALUE = """<b a="1">&'/?"""
 TEXT = "&lt;b a=&quot;1&quot;&gt;&amp;&#39;/?"

@@ -5,9 +5,10 @@ from __future__ import annotations
 import random
 
 import pytest
-from browsers import NEEDED, opened_browser
-from marked_programs import page
-from test_no_value_makes_a_tag import PIECES, SEED, TEMPLATE
+
+from tests.runtime.markup.marked_programs import page
+from tests.runtime.markup.test_no_value_makes_a_tag import PIECES, SEED, TEMPLATE
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 ROUNDS = 400

@@ -6,13 +6,13 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
-from marked_programs import app_of, codes, served
 
 from somart.core.errors import SomaError
 from somart.core.http.response_builder import error_reply
 from somart.core.values.debug_format import debug
 from somart.core.values.from_python import to_python
 from somart.core.values.json_codec import json_or_text
+from tests.runtime.markup.marked_programs import app_of, codes, served
 
 GUESTS = """
 cell Guests {

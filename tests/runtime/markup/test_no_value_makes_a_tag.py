@@ -7,7 +7,8 @@ from html.parser import HTMLParser
 from urllib.parse import unquote
 
 import pytest
-from marked_programs import page
+
+from tests.runtime.markup.marked_programs import page
 
 SEED = 22
 ROUNDS = 3000

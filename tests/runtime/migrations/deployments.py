@@ -7,10 +7,9 @@ from contextlib import closing
 from hashlib import md5
 from threading import Event
 
-from laws.nodes import SourceNode
-from ports import free_port
-
 from somart.core.jobs.job_admin import retry_jobs
+from tests.support.ports import free_port
+from tests.system.model.laws.nodes import SourceNode
 
 SIZES = {"single": 1, "postgres": 2, "raft": 3}
 PATIENCE_SECONDS = 60

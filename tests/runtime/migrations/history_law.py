@@ -17,19 +17,15 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
-import forked
-from deploy_law import SHORTER_SECONDS, Verdict
-from deployments import PATIENCE_SECONDS, SIZES, request, wait_for
-from ports import free_port
-from version_histories import CHANGES, Team, first_rows, script_of
-
 from somac.cli.compile_pipeline import compile_modules, read_runnable
+from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, Verdict
+from tests.runtime.migrations.deployments import PATIENCE_SECONDS, SIZES, request, wait_for
+from tests.runtime.migrations.version_histories import CHANGES, Team, first_rows, script_of
+from tests.support import forked
+from tests.support.ports import free_port
 
 _BATCHES = {"MIGRATION_ROWS": 4, "MIGRATION_FEWEST_ROWS": 4, "MIGRATION_FEWEST_SHARED_ROWS": 4}
-_LAUNCH = (
-    f"import sys; sys.path.append({str(Path(__file__).parent)!r});"
-    " import history_node; history_node.main()"
-)
+_LAUNCH = "from tests.runtime.migrations.history_node import main; main()"
 
 
 class Environment:

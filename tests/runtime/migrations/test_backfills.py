@@ -4,12 +4,12 @@ import subprocess
 
 import pytest
 import trio
-from migration_project import Project
 
 from somac.formatter import format_text
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.core.migrations.runner import CellRunner
+from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
 

@@ -5,12 +5,12 @@ import shutil
 from collections import Counter
 
 import pytest
-from deploy_law import SHORTER_SECONDS, compiled
-from deployments import Deployment, request, wait_for
-from version_pairs import MANIFEST_END, SCALE
 
 from somac.cli import run_command
 from somart.core.base import limits
+from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
+from tests.runtime.migrations.deployments import Deployment, request, wait_for
+from tests.runtime.migrations.version_pairs import MANIFEST_END, SCALE
 
 pytestmark = pytest.mark.slow
 

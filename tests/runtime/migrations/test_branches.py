@@ -10,8 +10,6 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from migration_project import HOLE, Project
-from test_migration_writing import NESTED, ROWS
 
 from somac.cli import compile_pipeline
 from somac.cli.migrate_baseline import read_version
@@ -20,6 +18,8 @@ from somac.data.schema_file import read_schema_file
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_project import HOLE, Project
+from tests.runtime.migrations.test_migration_writing import NESTED, ROWS
 
 pytestmark = pytest.mark.slow
 

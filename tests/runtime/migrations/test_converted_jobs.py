@@ -2,12 +2,6 @@
 
 import pytest
 import trio
-from deploy_law import SHORTER_SECONDS, compiled
-from deployments import SIZES, Deployment, request, wait_for
-from migration_programs import spec_of
-from test_migration_runs import call, finish, opened, started, step, stored
-from test_rejected_steps import MANIFEST
-from version_pairs import SCALE
 
 from somac.data.migration_check import compare
 from somart.core.base import limits
@@ -18,6 +12,12 @@ from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.job_outbox import ATTEMPT, decode_job, ledger_key
 from somart.testing import TestApp
+from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
+from tests.runtime.migrations.deployments import SIZES, Deployment, request, wait_for
+from tests.runtime.migrations.migration_programs import spec_of
+from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, step, stored
+from tests.runtime.migrations.test_rejected_steps import MANIFEST
+from tests.runtime.migrations.version_pairs import SCALE
 
 pytestmark = pytest.mark.slow
 

@@ -3,10 +3,7 @@
 from functools import partial
 from typing import get_args, get_type_hints
 
-import deployments
 import pytest
-from deploy_law import check_deploy_law
-from version_pairs import EDITS
 
 from somac.data import access_findings, background_findings, rollback_plan
 from somac.data.migration_check import Declaration, judges_of
@@ -19,6 +16,9 @@ from somart.core.schema.withdrawn import Leftovers
 from somart.core.txn.file_store import FileStore
 from somart.core.txn.stored_callers import StoredCallers
 from somart.core.validation import codecs
+from tests.runtime.migrations import deployments
+from tests.runtime.migrations.deploy_law import check_deploy_law
+from tests.runtime.migrations.version_pairs import EDITS
 
 SEEDS = {edit.name: seed for seed, edit in enumerate(EDITS)}
 

@@ -6,10 +6,6 @@ import math
 
 import pytest
 import trio
-from migration_programs import NEW, OLD, new_user, old_user, spec_of, strong
-from remote_database import RemoteDatabase
-from test_migration_upgrades import Node, call, fill, in_virtual_time, until
-from test_side_by_side import ANN, FIELDS, converting, shop
 
 from somac.cli import run_command
 from somart import SomaError
@@ -22,6 +18,23 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.grace_period import GracePeriod
 from somart.core.schema.validation import Validation
+from tests.runtime.migrations.migration_programs import (
+    NEW,
+    OLD,
+    new_user,
+    old_user,
+    spec_of,
+    strong,
+)
+from tests.runtime.migrations.test_migration_upgrades import (
+    Node,
+    call,
+    fill,
+    in_virtual_time,
+    until,
+)
+from tests.runtime.migrations.test_side_by_side import ANN, FIELDS, converting, shop
+from tests.system.simulation.remote_database import RemoteDatabase
 
 GRACE = 20
 PLAIN = shop(FIELDS)

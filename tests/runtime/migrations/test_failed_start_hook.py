@@ -2,7 +2,6 @@
 
 import pytest
 import trio
-from migration_programs import spec_of
 
 from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -13,6 +12,7 @@ from somart.core.node.lifespan import app_lifespan
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.migrations.migration_programs import spec_of
 
 OLD = """cell Shop {
     memory {

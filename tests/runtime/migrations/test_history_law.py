@@ -1,8 +1,9 @@
 """Samples of the deploy law over histories (`history_law.py`)."""
 
 import pytest
-from history_law import check_history_law
-from version_histories import Script
+
+from tests.runtime.migrations.history_law import check_history_law
+from tests.runtime.migrations.version_histories import Script
 
 pytestmark = pytest.mark.slow
 

@@ -2,11 +2,11 @@
 
 import pytest
 import trio
-from migration_programs import one_quick
-from test_deploy_sequence import Cluster
-from test_migration_upgrades import call, in_virtual_time
 
 from somart.core.jobs.dispatcher import JobDispatcher
+from tests.runtime.migrations.migration_programs import one_quick
+from tests.runtime.migrations.test_deploy_sequence import Cluster
+from tests.runtime.migrations.test_migration_upgrades import call, in_virtual_time
 
 pytestmark = pytest.mark.slow
 

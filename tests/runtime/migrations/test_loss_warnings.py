@@ -1,7 +1,8 @@
 """`soma migrate` warns where a finished migration may still lose states or uncopied values."""
 
 import pytest
-from migration_project import Project
+
+from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
 

@@ -7,13 +7,20 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from migration_programs import digest_of
-from test_migration_runs import TIMES, counters, finish, opened, started, stored
 
 from somac.cli import run_command
 from somac.formatter import format_text
 from somart import SomaError
 from somart.core.base.editions import LATEST
+from tests.runtime.migrations.migration_programs import digest_of
+from tests.runtime.migrations.test_migration_runs import (
+    TIMES,
+    counters,
+    finish,
+    opened,
+    started,
+    stored,
+)
 
 TAXED = """
 cell type Price { net: Int, tax: Int }

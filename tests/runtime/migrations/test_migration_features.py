@@ -5,10 +5,6 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from engine_hosts import of_three, on_postgres, run
-from migration_programs import errors_of, one_quick, spec_of, strong
-from processes import Cluster, build, until
-from test_migration_runs import call, finish, opened, step, stored
 
 from somac.cli import run_command
 from somart import App, SomaError
@@ -18,6 +14,10 @@ from somart.core.migrations.runner import run_pending
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
+from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.stores.engine_hosts import of_three, on_postgres, run
+from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of, strong
+from tests.runtime.migrations.test_migration_runs import call, finish, opened, step, stored
 
 
 def shop(slot, more=""):

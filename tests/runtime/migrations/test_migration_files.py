@@ -7,8 +7,6 @@ import shutil
 from functools import partial
 
 import pytest
-from migration_project import Project
-from serve_cells import run, serving
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.file_watcher import FileWatcher
@@ -18,6 +16,8 @@ from somac.lsp.code_actions import occurrence_at, rename_everywhere
 from somac.lsp.documents import analyze_document
 from somac.manifest import Manifest
 from somart import SomaError
+from tests.runtime.http.serve_cells import run, serving
+from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
 

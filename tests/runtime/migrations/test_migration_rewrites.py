@@ -6,10 +6,6 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
-from engine_hosts import Calls, of_three, on_disk, on_postgres
-from migration_programs import errors_of, one_quick, spec_of
-from test_migration_features import CENTS, TIMES, shop
-from test_migration_runs import call, finish, opened, started, step, stored
 
 from somac.data.migration_check import compare
 from somart import SomaError
@@ -17,6 +13,10 @@ from somart.core.executor.job_binding import arguments_for
 from somart.core.schema.start import check_schema, check_schema_blocking
 from somart.core.storage.hints import pages
 from somart.core.txn.job_outbox import decode_job
+from tests.backends.stores.engine_hosts import Calls, of_three, on_disk, on_postgres
+from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of
+from tests.runtime.migrations.test_migration_features import CENTS, TIMES, shop
+from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, step, stored
 
 OLD = """
 cell type Note { cents: Int }

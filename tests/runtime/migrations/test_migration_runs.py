@@ -8,7 +8,6 @@ from functools import partial
 
 import pytest
 import trio
-from migration_programs import NEW, OLD, corrected, new_user, old_user, one_quick, spec_of
 
 from somac.data.migration_check import compare
 from somart import App, SomaError
@@ -18,6 +17,15 @@ from somart.core.migrations.runner import CellRunner, run_migrations, run_pendin
 from somart.core.schema.start import check_schema_blocking
 from somart.core.txn.transaction import drive
 from somart.core.values.slot_keys import escaped
+from tests.runtime.migrations.migration_programs import (
+    NEW,
+    OLD,
+    corrected,
+    new_user,
+    old_user,
+    one_quick,
+    spec_of,
+)
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")

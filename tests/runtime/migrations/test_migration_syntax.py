@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
-from module_printer import print_module
 
 from somac.data.migration_check import compare
 from somac.formatter import format_text
@@ -14,6 +12,8 @@ from somac.load import load_text
 from somac.lsp.outline import outline
 from somart.core.base.editions import LATEST
 from somart.core.bus.program_fingerprint import difference, digests_of
+from tests.runtime.migrations.migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
+from tests.support.module_printer import print_module
 
 
 def converting(body):

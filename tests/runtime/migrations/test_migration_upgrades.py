@@ -10,10 +10,6 @@ from itertools import count
 import pytest
 import trio
 import trio.testing
-from engine_hosts import of_three, on_postgres, run
-from migration_programs import NEW, OLD, new_user, old_user, one_quick, spec_of, strong
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
 
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import wall_clock
@@ -22,6 +18,18 @@ from somart.core.migrations.runner import CellRunner, run_migrations, run_pendin
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.backends.stores.engine_hosts import of_three, on_postgres, run
+from tests.runtime.migrations.migration_programs import (
+    NEW,
+    OLD,
+    new_user,
+    old_user,
+    one_quick,
+    spec_of,
+    strong,
+)
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 ROWS = 20
 

@@ -8,7 +8,8 @@ import subprocess
 from functools import partial
 
 import pytest
-from migration_project import Project
+
+from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
 

@@ -5,12 +5,6 @@ from dataclasses import replace
 
 import pytest
 import trio
-from migration_programs import spec_of
-from test_deploy_sequence import GRACE, on_cluster, phase
-from test_migration_runs import call as call_blocking
-from test_migration_runs import opened
-from test_migration_upgrades import call, until
-from test_side_by_side import shop
 
 from somac.cli import run_command
 from somac.data.migration_check import compare, findings_of, versions_of
@@ -21,6 +15,12 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.schema.check import SchemaMismatch, identify
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.migrations.migration_programs import spec_of
+from tests.runtime.migrations.test_deploy_sequence import GRACE, on_cluster, phase
+from tests.runtime.migrations.test_migration_runs import call as call_blocking
+from tests.runtime.migrations.test_migration_runs import opened
+from tests.runtime.migrations.test_migration_upgrades import call, until
+from tests.runtime.migrations.test_side_by_side import shop
 
 NOTES = """cell type Note { owner: String, team: Int, open: Bool }
 cell Shop {

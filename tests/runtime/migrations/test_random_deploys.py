@@ -12,16 +12,16 @@ from typing import NamedTuple
 
 import pytest
 import trio
-from migration_programs import spec_of, strong
-from remote_database import RemoteDatabase
-from soak_cases import soak_count
-from test_migration_upgrades import Node, call, in_virtual_time
 
 from somac.data.migration_check import compare
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.migrations.runner import CellRunner
 from somart.core.model.migration_spec import WrongVersion
 from somart.core.schema.deploy import Deploy
+from tests.runtime.migrations.migration_programs import spec_of, strong
+from tests.runtime.migrations.test_migration_upgrades import Node, call, in_virtual_time
+from tests.support.soak_cases import soak_count
+from tests.system.simulation.remote_database import RemoteDatabase
 
 
 class Field(NamedTuple):

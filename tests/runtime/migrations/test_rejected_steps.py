@@ -3,14 +3,14 @@
 import re
 
 import pytest
-from deploy_law import SHORTER_SECONDS, compiled
-from deployments import Deployment, request
-from version_pairs import MANIFEST_END, SCALE
 
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.core.migrations import rewrites
 from somart.core.schema import rehearsal
+from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
+from tests.runtime.migrations.deployments import Deployment, request
+from tests.runtime.migrations.version_pairs import MANIFEST_END, SCALE
 
 pytestmark = pytest.mark.slow
 

@@ -1,11 +1,11 @@
 """Waiting jobs and runs lose a removed optional field when they are read, with no migration."""
 
 import pytest
-from migration_programs import spec_of
 
 from somac.data.migration_check import compare
 from somart.core.errors import SomaError
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import spec_of
 
 PROGRAM = """
 cell type Bill { cents: Int FIELD }

@@ -7,9 +7,6 @@ from functools import partial
 
 import pytest
 import trio
-from engine_hosts import of_three
-from migration_programs import spec_of
-from test_migration_upgrades import until
 
 from somac.cli import run_command
 from somart import App
@@ -17,6 +14,9 @@ from somart.cluster.join_checks import BootError, prepare
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.node.options import ServeOptions
 from somart.core.schema.deploy import Deploy
+from tests.backends.stores.engine_hosts import of_three
+from tests.runtime.migrations.migration_programs import spec_of
+from tests.runtime.migrations.test_migration_upgrades import until
 
 pytestmark = pytest.mark.slow
 

@@ -3,15 +3,15 @@
 import re
 
 import pytest
-from deploy_law import SHORTER_SECONDS, Verdict
-from deployments import Deployment, request, wait_for
-from migration_project import Project
-from shop_history import DEPLOYS, SHOP
 
 from somac.cli.migrate_baseline import read_version
 from somac.data.missing_migrations import Previous
 from somart.core.base import limits
 from somart.core.schema.model import schema_of
+from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, Verdict
+from tests.runtime.migrations.deployments import Deployment, request, wait_for
+from tests.runtime.migrations.migration_project import Project
+from tests.runtime.migrations.shop_history import DEPLOYS, SHOP
 
 
 def apply(shop, change, deployed):

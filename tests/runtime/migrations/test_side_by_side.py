@@ -6,11 +6,6 @@ from contextlib import nullcontext
 
 import pytest
 import trio
-from migration_programs import one_quick, spec_of, strong
-from remote_database import RemoteDatabase
-from test_migration_rewrites import host_of, serving
-from test_migration_runs import call, opened, started
-from test_migration_upgrades import Node, in_virtual_time, until
 
 from somac.cli import run_command
 from somac.data.migration_check import compare
@@ -21,6 +16,11 @@ from somart.core.schema.check import SchemaMismatch
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.start import check_schema_blocking
 from somart.core.schema.survey import Survey
+from tests.runtime.migrations.migration_programs import one_quick, spec_of, strong
+from tests.runtime.migrations.test_migration_rewrites import host_of, serving
+from tests.runtime.migrations.test_migration_runs import call, opened, started
+from tests.runtime.migrations.test_migration_upgrades import Node, in_virtual_time, until
+from tests.system.simulation.remote_database import RemoteDatabase
 
 
 def shop(fields, more=""):

@@ -4,11 +4,6 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
-from engine_hosts import of_three
-from migration_programs import errors_of, spec_of
-from migration_project import Project
-from test_migration_rewrites import host_of, rows_of, serving
-from test_migration_runs import opened, step
 
 from somart import SomaError
 from somart.core.jobs.dispatcher import JobDispatcher
@@ -16,6 +11,11 @@ from somart.core.migrations.runner import run_pending
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.hints import hinted
 from somart.testing import TestApp
+from tests.backends.stores.engine_hosts import of_three
+from tests.runtime.migrations.migration_programs import errors_of, spec_of
+from tests.runtime.migrations.migration_project import Project
+from tests.runtime.migrations.test_migration_rewrites import host_of, rows_of, serving
+from tests.runtime.migrations.test_migration_runs import opened, step
 
 pytestmark = pytest.mark.slow
 

@@ -5,12 +5,12 @@ from functools import partial
 
 import pytest
 import trio
-from test_migration_runs import call, finish, opened, started, stored
 
 from somart.core.base import limits
 from somart.core.executor.support.masking import MASK, mask
 from somart.core.operations.dashboard.support_api import Operator, respond
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, stored
 
 pytestmark = pytest.mark.slow
 

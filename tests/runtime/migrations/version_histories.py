@@ -8,9 +8,8 @@ from contextlib import chdir, redirect_stderr, redirect_stdout
 from io import StringIO
 from typing import NamedTuple
 
-from migration_project import HOLE
-
 from somac.cli import run_command
+from tests.runtime.migrations.migration_project import HOLE
 
 # The empty comments keep the edits of two branches apart, so that git merges them.
 PROGRAM = """

@@ -1,19 +1,12 @@
-"""Makes the in-process hosts importable."""
-
-import sys
-from pathlib import Path
+"""Fixtures for backends, and for observing and breaking straight-line code."""
 
 import pytest
-
-TESTS = Path(__file__).resolve().parents[1]
-FOLDERS = ("auth", "backends", "cluster", "cluster_unit", "etcd", "rules", "schema")
-sys.path += [str(TESTS / name) for name in FOLDERS]
 
 
 @pytest.fixture
 def backend(request, tmp_path):
     """The backend that the test's indirect parameter names."""
-    from rule_backends import Backend
+    from tests.runtime.rules.rule_backends import Backend
 
     fixture = {"postgres": "database_url", "shards": "shard_urls"}.get(request.param)
     return Backend(request.param, tmp_path, fixture and request.getfixturevalue(fixture))
@@ -38,7 +31,7 @@ def straight_runs(monkeypatch):
 @pytest.fixture
 def plant(monkeypatch):
     """Plants one of `straight_line_faults.FAULTS` in the programs that the test compiles."""
-    from schema_programs import compiled
+    from tests.runtime.schema.schema_programs import compiled
 
-    monkeypatch.setattr("rule_backends.compiled", compiled.__wrapped__)
+    monkeypatch.setattr("tests.runtime.rules.rule_backends.compiled", compiled.__wrapped__)
     return lambda fault: monkeypatch.setattr(*fault)

@@ -5,12 +5,13 @@ import time
 from pathlib import Path
 
 import jwt
-from served_programs import Served
 
 from somac.manifest import load_manifest
+from tests.runtime.auth.served_programs import Served
+from tests.support.paths import ROOT
 
 SECRET = "s" * 40
-CONDUIT = Path(__file__).parents[2] / "examples/conduit/main.cell"
+CONDUIT = ROOT / "examples/conduit/main.cell"
 ROOMS = Path(__file__).parent / "rooms/main.cell"
 
 

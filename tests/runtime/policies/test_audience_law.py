@@ -10,8 +10,6 @@ from random import Random
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from soak_cases import soak_count
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
@@ -26,6 +24,8 @@ from somart.core.policies import (
     row_lifetime,
 )
 from somart.core.txn.cell import Cell
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.support.soak_cases import soak_count
 
 pytestmark = pytest.mark.slow
 

@@ -6,9 +6,6 @@ from random import Random
 
 import pytest
 import trio
-from read_programs import naive
-from rule_backends import BACKENDS
-from schema_programs import compiled
 
 from somac.check.storage.query_costs import cost_verdicts
 from somac.load import load_text
@@ -17,6 +14,9 @@ from somart import App, SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from somart.core.queries import joins as query_joins
 from somart.core.std import queries
+from tests.runtime.policies.read_programs import naive
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled
 
 PROGRAM = """
 cell type Buyer { id: Int, country: String, points: Int, vip: Bool, tags: List<String>, zip: Int? }

@@ -5,9 +5,6 @@ from random import Random
 
 import pytest
 import trio
-from read_programs import MIGRATION, TAGS, USERS, handlers, naive, program
-from rule_backends import BACKENDS
-from schema_programs import compiled
 
 from somac.check.storage.query_costs import cost_verdicts
 from somac.load import load_text
@@ -17,6 +14,9 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.core.values import Variant
 from somart.postgres.store.statements.reader import StatementReader
+from tests.runtime.policies.read_programs import MIGRATION, TAGS, USERS, handlers, naive, program
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled
 
 pytestmark = pytest.mark.slow
 

@@ -4,11 +4,11 @@ from contextlib import nullcontext
 
 import pytest
 import trio
-from served_programs import Served
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM
 from somart.core.http.message import Request
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Row { team: String }

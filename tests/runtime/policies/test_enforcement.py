@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from policy_programs import Service
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
@@ -17,6 +16,7 @@ from somart.core.txn.event_hub import Event
 from somart.core.values.json_codec import from_json, to_json
 from somart.data_commands.row_import import import_rows
 from somart.testing import TestApp
+from tests.runtime.policies.policy_programs import Service
 
 PROGRAM = """
 cell type Doc { team: String, title: String, size: Int }

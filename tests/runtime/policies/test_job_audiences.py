@@ -5,9 +5,6 @@ from functools import partial
 
 import pytest
 import trio
-from policy_programs import Service
-from rule_backends import BACKENDS
-from test_audience_law import running
 
 from somart.core.context.call_context import SYSTEM, Identity, fields_of
 from somart.core.executor.app import App
@@ -15,6 +12,9 @@ from somart.core.policies.registry import Policies
 from somart.core.policies.rights import current_caller
 from somart.core.txn import job_status
 from somart.testing import TestApp
+from tests.runtime.policies.policy_programs import Service
+from tests.runtime.policies.test_audience_law import running
+from tests.runtime.rules.rule_backends import BACKENDS
 
 PROGRAM = """
 cell type Order { team: String, receipt: Int = 0, locked: Bool = false }

@@ -3,12 +3,12 @@
 import random
 
 import pytest
-from served_programs import Served
 
 from somart.core.context.call_context import JobAudience
 from somart.core.http.idempotency import purged_record
 from somart.core.policies.claim_digests import ClaimDigests
 from somart.testing import TestApp
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Claims { tenant: String, theme: String = "", iat: Int = 0 }

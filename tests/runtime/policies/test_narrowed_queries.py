@@ -9,9 +9,6 @@ from random import Random
 
 import pytest
 import trio
-from read_programs import naive
-from rule_backends import BACKENDS
-from schema_programs import compiled
 
 from somac.plan import policy_filters
 from somart import App, SomaError
@@ -28,6 +25,9 @@ from somart.core.values import search_words
 from somart.postgres.store import index_maintenance, narrowed_ranges
 from somart.postgres.store.index_maintenance import IndexMaintenance
 from somart.postgres.store.maintenance import Maintenance
+from tests.runtime.policies.read_programs import naive
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,6 @@ from random import Random
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from soak_cases import soak_count
-from straight_line_faults import LEAKS
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity, call_scope
@@ -15,6 +12,9 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.queries import execution
 from somart.core.queries.policies import readable_rows
 from somart.core.workflows.run_table import RunRecord
+from tests.runtime.policies.straight_line_faults import LEAKS
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.support.soak_cases import soak_count
 
 pytestmark = pytest.mark.slow
 

@@ -3,12 +3,12 @@
 import shlex
 
 import pytest
-from test_verified_policies import findings, loaded
 
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.explore import SearchBudget
 from somac.reports.policy_verdicts import policy_verdicts
+from tests.runtime.policies.test_verified_policies import findings, loaded
 
 pytestmark = pytest.mark.slow
 

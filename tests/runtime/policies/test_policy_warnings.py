@@ -3,7 +3,6 @@
 import re
 
 import pytest
-from test_declarations import OWN, loaded
 
 from somac.check import check
 from somac.check.storage.shard_routing import routings
@@ -11,6 +10,7 @@ from somac.formatter import format_text
 from somac.frontend.text_edits import apply_edits
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.runtime.policies.test_declarations import OWN, loaded
 
 
 def program(text, types=""):

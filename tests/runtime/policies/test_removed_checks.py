@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from policy_programs import CONDUIT, ROOMS, Service
 
 from somart.core.context.call_context import SYSTEM
+from tests.runtime.policies.policy_programs import CONDUIT, ROOMS, Service
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from test_verified_policies import findings, loaded
 
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.explore import SearchBudget, access_search
+from tests.runtime.policies.test_verified_policies import findings, loaded
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -62,7 +63,7 @@ SUBJECTS = {
         {policy("owners share"): ""},
     ),
     "helpdesk": Subject(
-        HERE.parents[1] / "examples/helpdesk",
+        ROOT / "examples/helpdesk",
         'as_user(Users.signup({ email: "a@example.com", password: "12345678" }).id)\n'
         'let id = Tickets.create(Orgs.create({ name: "A" }).id, { title: "Plan" }).id',
         "tickets[id]",

@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 import trio
-from straight_line_faults import FAULTS
 
 from somart import SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity
@@ -13,6 +12,7 @@ from somart.core.http.result_encoding import encoding_result
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.core.values import Variant
+from tests.runtime.policies.straight_line_faults import FAULTS
 
 pytestmark = [
     pytest.mark.slow,

@@ -12,8 +12,6 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from policy_programs import CONDUIT, ROOMS
-from test_removed_checks import ROOM_CHECKS
 
 from somac.check import check
 from somac.cli.commands import invoke
@@ -30,6 +28,8 @@ from somac.resolve.absence_checks import AbsenceCheck, HiddenRead
 from somac.resolve.policies import policies_of
 from somac.resolve.policy_gaps import PolicyGaps
 from somac.resolve.rights import rights_of
+from tests.runtime.policies.policy_programs import CONDUIT, ROOMS
+from tests.runtime.policies.test_removed_checks import ROOM_CHECKS
 
 pytestmark = pytest.mark.slow
 

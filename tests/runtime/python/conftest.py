@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from python_programs import Open, opened_in
+
+from tests.runtime.python.python_programs import Open, opened_in
 
 
 @pytest.fixture

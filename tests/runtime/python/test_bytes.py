@@ -6,13 +6,13 @@ import json
 from pathlib import Path
 
 import pytest
-from python_programs import opened_in
 
 from somart.core.errors import SomaError
 from somart.core.storage.value_codec import decode, encode, storable
 from somart.core.values import Variant, text, type_name
 from somart.core.values.compare import equal, order
 from somart.core.values.json_codec import to_json
+from tests.runtime.python.python_programs import opened_in
 
 PICTURE = bytes(range(250, 256)) + b"\0"
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 import trio
-from python_programs import Open
 
 from somac.cli import run_command
 from somac.resolve.python_modules import find_module
 from somart.core.errors import SomaError
 from somart.core.txn.replay_recording import Recording
+from tests.runtime.python.python_programs import Open
 
 ECHO = """
 def echo(value):

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 import trio
 import trio.testing
-from python_programs import Open
 
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import SomaError
 from somart.core.txn.cell import Cell
+from tests.runtime.python.python_programs import Open
 
 pytestmark = pytest.mark.slow
 

@@ -4,14 +4,14 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
-from embedded_cluster import embedded_nodes
-from engine_hosts import Calls, on_disk, on_postgres
-from schema_programs import compiled
 
 from somart import SomaError
 from somart.core.base.editions import LATEST
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.validation import Validation
+from tests.backends.stores.embedded_cluster import embedded_nodes
+from tests.backends.stores.engine_hosts import Calls, on_disk, on_postgres
+from tests.runtime.schema.schema_programs import compiled
 
 BACKENDS = [
     "node",

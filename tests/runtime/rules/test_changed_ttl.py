@@ -5,8 +5,6 @@ from functools import partial
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from schema_programs import compiled, started
 
 from somac.data.migration_check import compare
 from somart import App, SomaError, StandaloneEngine
@@ -17,6 +15,8 @@ from somart.core.schema.lifetimes import Lifetimes
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive, fetched
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled, started
 
 HOUR = 3_600_000
 ALL = [1, ["0", "1", "2"], 3, [0, 1, 2]]

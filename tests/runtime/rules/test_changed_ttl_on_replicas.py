@@ -4,9 +4,6 @@ from contextlib import suppress
 from functools import partial
 
 import pytest
-from schema_programs import compiled
-from scripted import Stage
-from shells import Bystander
 
 from somart import App, StandaloneEngine
 from somart.cluster.engine import ClusterEngine
@@ -16,6 +13,9 @@ from somart.core.schema.check import SchemaCheck, SchemaMismatch
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.start import check_schema_blocking
 from somart.sim.cluster_node import SimulatedMember
+from tests.runtime.schema.schema_programs import compiled
+from tests.support.engine_shells import Bystander
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

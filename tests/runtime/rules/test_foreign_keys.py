@@ -2,10 +2,6 @@
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from schema_programs import changed, compiled
-from soak_cases import soak_count
-from soundness_trial import RandomRun
 
 from somac.check import check
 from somac.formatter import format_text
@@ -17,6 +13,10 @@ from somac.prove.solver import Solver
 from somart import App, SomaError
 from somart.core.jobs.transactions import transact
 from somart.core.txn.transaction import CURRENT, fetched
+from tests.compiler.prove.soundness_trial import RandomRun
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import changed, compiled
+from tests.support.soak_cases import soak_count
 
 BLOG = """cell type Post { author: String }
 cell type Note { post: Int, reply_to: Int? }

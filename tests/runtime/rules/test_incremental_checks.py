@@ -4,12 +4,12 @@ import random
 from contextlib import suppress
 
 import pytest
-from schema_programs import compiled
-from soak_cases import soak_count
 
 from somart import App, SomaError
 from somart.core.rules.status import Status, advance
 from somart.core.txn.transaction import drive
+from tests.runtime.schema.schema_programs import compiled
+from tests.support.soak_cases import soak_count
 
 PROGRAM = """cell type Row { to: String, n: Int, other: String? }
 cell Shop {

@@ -5,8 +5,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from schema_programs import started
 
 from somac.cli.commands import invoke
 from somac.load import load_text
@@ -16,6 +14,8 @@ from somart import SomaError
 from somart.core.errors import error_status
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.migrations.runner import run_pending
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import started
 
 PROGRAM = """
 cell type Pay { variants { Cash, Card { last4: String <<max_length(4)>> } } }

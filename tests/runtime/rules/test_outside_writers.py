@@ -6,7 +6,6 @@ import tomllib
 
 import pytest
 import trio
-from rule_backends import BACKENDS
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -19,6 +18,7 @@ from somart.core.protocols.wire.messages import EVAL, IMPORT, Command
 from somart.core.storage.value_codec import encode
 from somart.data_commands.evaluation import evaluate
 from somart.data_commands.row_import import import_rows
+from tests.runtime.rules.rule_backends import BACKENDS
 
 SHOP = """
 cell type Order { paid: Int, refunded: Int, note: String = "" }
@@ -208,7 +208,7 @@ def with_manifest(monkeypatch):
         manifest = Manifest(verify=tomllib.loads(PROPERTIES))
         return load_in_memory(generate(program, manifest, runtime="somart"))
 
-    monkeypatch.setattr("rule_backends.compiled", compiled)
+    monkeypatch.setattr("tests.runtime.rules.rule_backends.compiled", compiled)
 
 
 @pytest.mark.usefixtures("with_manifest")

@@ -2,14 +2,14 @@
 
 import pytest
 import trio
-from schema_programs import compiled
-from test_foreign_keys import rows_read
 
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, SomaError
 from somart.core.context.call_context import SYSTEM, Identity
+from tests.runtime.rules.test_foreign_keys import rows_read
+from tests.runtime.schema.schema_programs import compiled
 
 PRESS = """cell type User { email: String?, age: Int }
 cell type Post { author: String, editor: Int?, reviewer: String? }

@@ -2,12 +2,12 @@
 
 import pytest
 import trio
-from rule_backends import BACKENDS
 
 from somac.check import check
 from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.runtime.rules.rule_backends import BACKENDS
 
 SHOP = """cell type Bill { id: Int, customer: String, amount: Int, paid: Bool }
 cell type Customer { name: String, limit: Int }

@@ -6,8 +6,6 @@ from pathlib import Path
 
 import pytest
 import trio
-from rule_backends import BACKENDS
-from schema_programs import changed, started
 
 from somac.cli.commands import invoke
 from somac.load import load_text
@@ -18,6 +16,8 @@ from somart.core.executor.admin.node_overview import state_of
 from somart.core.jobs.transactions import transact
 from somart.core.rules.status import Status, advance
 from somart.core.txn.transaction import CURRENT, drive
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import changed, started
 
 OLD = """cell type Order { customer: String, seat: String, n: Int, note: String }
 cell Shop {

@@ -5,7 +5,6 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
-from schema_programs import compiled, started
 
 from somac.data.migration_check import compare
 from somart import SomaError
@@ -13,6 +12,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.schema.check import SchemaMismatch
 from somart.core.schema.model import KEY, decode_record, digest_of, schema_of
 from somart.core.values import debug
+from tests.runtime.schema.schema_programs import compiled, started
 
 ID = "1b4e28ba-2fa1-41d2-883f-0016d3cca427"
 

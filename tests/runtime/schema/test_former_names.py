@@ -1,8 +1,6 @@
 """`[was old]` and the defaults of fields: both versions of a program use the same rows."""
 
 import pytest
-from module_printer import print_module
-from schema_programs import changed, compiled, started
 
 from somac.check import check
 from somac.formatter import format_text
@@ -17,6 +15,8 @@ from somart.core.errors import SomaError
 from somart.core.executor.job_binding import arguments_for, find_handler
 from somart.core.txn.job_outbox import decode_job
 from somart.core.validation.handler_signature import ContractRegistry
+from tests.runtime.schema.schema_programs import changed, compiled, started
+from tests.support.module_printer import print_module
 
 OLD = """
 cell type Role { variants { Guest Admin(Int) } }

@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from schema_programs import changed, compiled, started
 
 from somac.cli import run_command
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.node.options import make_parser, options_of
 from somart.core.schema.check import SchemaMismatch
+from tests.runtime.schema.schema_programs import changed, compiled, started
 
 OLD = """
 cell type Address { zip: Int }

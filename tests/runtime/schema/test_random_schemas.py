@@ -4,12 +4,12 @@ from collections import Counter
 from random import Random
 
 import pytest
-from schema_programs import started
-from soak_cases import soak_count
 
 from somart.core.schema.check import SchemaMismatch
 from somart.core.txn.transaction import drive
 from somart.core.values import Variant
+from tests.runtime.schema.schema_programs import started
+from tests.support.soak_cases import soak_count
 
 SCALARS = {"Int": (int,), "Float": (float, int), "String": (str,), "Bool": (bool,)}
 DEFAULTS = {"Int": "7", "Float": "0.5", "String": '"d"', "Bool": "true"}

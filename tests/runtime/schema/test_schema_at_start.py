@@ -1,12 +1,12 @@
 """The comparison of the stored schema with the program that starts."""
 
 import pytest
-from schema_programs import changed, compiled, started
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.schema import survey
 from somart.core.schema.check import SchemaMismatch
+from tests.runtime.schema.schema_programs import changed, compiled, started
 
 SHOP = """
 cell type Size { variants { Small Large } }

@@ -8,7 +8,6 @@ from contextlib import suppress
 import pytest
 import trio
 import trio.testing
-from test_http_in_jobs import attempt_of, no_proxy, provider, serving  # noqa: F401
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -19,6 +18,7 @@ from somart.core.base.editions import LATEST
 from somart.core.values import Lambda
 from somart.http_client.response_body import BodyTooLarge
 from somart.http_client.stream_parsers import EventParser, LineParser
+from tests.runtime.std.test_http_in_jobs import attempt_of, no_proxy, provider, serving  # noqa: F401
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\n"
 

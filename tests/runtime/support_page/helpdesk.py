@@ -5,9 +5,8 @@ import re
 from contextlib import ExitStack, contextmanager, redirect_stdout
 from pathlib import Path
 
-from node_processes import NodeProcess
-
 from somac.cli import run_command
+from tests.backends.postgres.node_processes import NodeProcess
 
 SOURCE = Path(__file__).with_suffix(".cell").read_text()
 ROLES = {"olga": "operator", "rita": "operator_readonly", "vic": "viewer"}

@@ -7,9 +7,10 @@ from threading import Thread
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from browsers import NEEDED, opened_browser
-from helpdesk import Helpdesk
 from playwright.sync_api import expect
+
+from tests.runtime.support_page.helpdesk import Helpdesk
+from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]
 

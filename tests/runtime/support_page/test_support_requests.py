@@ -5,9 +5,9 @@ import shutil
 from urllib.request import Request, urlopen
 
 import pytest
-from helpdesk import SOURCE, Helpdesk, soma
 
 from somart.core.executor.support.masking import MASK
+from tests.runtime.support_page.helpdesk import SOURCE, Helpdesk, soma
 
 pytestmark = pytest.mark.slow
 

@@ -9,11 +9,11 @@ from functools import cache
 from uuid import UUID
 
 import pytest
-from served_programs import Served
 
 from somart import SomaError, Variant
 from somart.core.validation.mismatch import MAX_PROBLEMS
 from somart.embedded import open_app
+from tests.runtime.auth.served_programs import Served
 
 EDITIONS = pytest.mark.parametrize("edition", [None, "2027", "2028"])
 JSON = {"Content-Type": "application/json"}

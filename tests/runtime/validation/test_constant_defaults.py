@@ -4,7 +4,6 @@ import ast
 import random
 
 import pytest
-from wire_programs import Service
 
 from somac.check import check
 from somac.codegen import generate, load_in_memory
@@ -13,6 +12,7 @@ from somac.manifest import Manifest
 from somac.resolve.meaning import condition_digest
 from somac.resolve.name_resolution import resolve
 from somart import App
+from tests.runtime.validation.wire_programs import Service
 
 CONSTANTS = [
     ("Date", 'date("2000-01-01")'),

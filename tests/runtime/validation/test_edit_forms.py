@@ -3,9 +3,9 @@
 from base64 import b64decode
 
 import pytest
-from wire_programs import Service, diagnostics, invalid_fields, service
 
 from somac.frontend.text_edits import apply_edits
+from tests.runtime.validation.wire_programs import Service, diagnostics, invalid_fields, service
 
 PROGRAM = """
 cell type Page { caption: String, scan: File }

@@ -4,13 +4,13 @@ from decimal import Decimal
 from random import Random
 
 import pytest
-from served_programs import Served
 
 from somart.core.storage import value_codec
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import OUT, RESULT, STORED, WITHIN
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values import Variant
+from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """
 cell type Size { variants { Small, Exactly(Float) } }

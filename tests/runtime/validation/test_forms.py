@@ -4,13 +4,13 @@ from random import Random
 from urllib.parse import urlencode
 
 import pytest
-from wire_programs import diagnostics, invalid_fields, service
 
 from somac.codegen.generate import generate
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
+from tests.runtime.validation.wire_programs import diagnostics, invalid_fields, service
 
 PROGRAM = """
 cell type Level { variants { Low = "low", High = "high" } }

@@ -6,10 +6,8 @@ from functools import cache
 from urllib.parse import quote, urlencode
 
 import pytest
-from generated_types import TypeGenerator
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
-from served_programs import Served
 
 from somac.cli.compile_cache import load_compiled
 from somac.cli.handler_selection import choose_call
@@ -19,6 +17,8 @@ from somart.core.values.json_codec import to_json
 from somart.embedded import open_app
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 from somart.testing import TestApp
+from tests.runtime.auth.served_programs import Served
+from tests.runtime.validation.generated_types import TypeGenerator
 
 pytestmark = pytest.mark.slow
 

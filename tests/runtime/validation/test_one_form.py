@@ -1,9 +1,9 @@
 """A value has one form: complete records, converted defaults, nested patches and enum texts."""
 
 import pytest
-from wire_programs import Service, diagnostics, service
 
 from somac.frontend.text_edits import apply_edits
+from tests.runtime.validation.wire_programs import Service, diagnostics, service
 
 RECORDS = """
 cell type Geo { lat: Float, note: String? }

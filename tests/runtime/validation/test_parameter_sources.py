@@ -3,7 +3,6 @@
 from itertools import combinations
 
 import pytest
-from wire_programs import diagnostics, invalid_fields, service
 
 from somac.codegen.generate import generate
 from somac.load import load_text
@@ -11,6 +10,7 @@ from somac.manifest import Manifest
 from somart import client
 from somart.core.base.editions import LATEST
 from somart.http_client.multipart import parts_of
+from tests.runtime.validation.wire_programs import diagnostics, invalid_fields, service
 
 PROGRAM = """
 cell type Range { gte: Int?, lt: Int? }

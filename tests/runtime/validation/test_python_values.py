@@ -1,7 +1,8 @@
 """What Python handlers receive, return and raise."""
 
 import pytest
-from wire_programs import Service
+
+from tests.runtime.validation.wire_programs import Service
 
 PROGRAM = """
 cell type Status { variants { Open = "open", InProgress = "in_progress" } }

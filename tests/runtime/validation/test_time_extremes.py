@@ -3,7 +3,8 @@
 from itertools import product
 
 import pytest
-from wire_programs import diagnostics, service
+
+from tests.runtime.validation.wire_programs import diagnostics, service
 
 ASCENDING = {
     "Date": ["0001-01-01", "2028-02-29", "2028-10-01"],

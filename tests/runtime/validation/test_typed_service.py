@@ -11,9 +11,9 @@ from uuid import UUID
 import httpx
 import jwt
 import pytest
-from processes import Cluster, build, until
 
 from somac.cli import run_command
+from tests.backends.cluster.processes import Cluster, build, until
 
 pytestmark = pytest.mark.slow
 

@@ -1,8 +1,9 @@
 """Values of generated types survive replication."""
 
 import pytest
-from generated_types import TypeGenerator
-from processes import MANIFEST, Cluster, build, until
+
+from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.runtime.validation.generated_types import TypeGenerator
 
 pytestmark = pytest.mark.slow
 

@@ -4,7 +4,8 @@ import json
 
 import pytest
 from jsonschema import Draft202012Validator
-from wire_programs import Service, diagnostics, invalid_fields, service
+
+from tests.runtime.validation.wire_programs import Service, diagnostics, invalid_fields, service
 
 PROGRAM = """
 const REF = "$ref"

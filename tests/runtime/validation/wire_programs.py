@@ -3,12 +3,11 @@
 import json
 from functools import cache
 
-from served_programs import Served
-
 from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
+from tests.runtime.auth.served_programs import Served
 
 
 def diagnostics(text):

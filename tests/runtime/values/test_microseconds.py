@@ -4,13 +4,13 @@ from datetime import UTC, datetime, timedelta
 from random import Random
 
 import pytest
-from sharded_nodes import compiled
 
 from somart.core.std import format_time
 from somart.core.std.dates import add_time
 from somart.core.storage.index_keys import encode_value
 from somart.core.values.dates import datetime_text, parse_datetime
 from somart.embedded import open_app
+from tests.backends.postgres.sharded_nodes import compiled
 
 SOURCE = """
 cell type Event { at: DateTime }

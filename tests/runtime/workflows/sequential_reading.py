@@ -3,7 +3,7 @@
 from collections import Counter
 from contextlib import suppress
 
-from workflow_programs import WINDOW, reply_to
+from tests.runtime.workflows.workflow_programs import WINDOW, reply_to
 
 
 class Ended(Exception):

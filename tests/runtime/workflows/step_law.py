@@ -11,13 +11,19 @@ from random import Random
 from typing import NamedTuple
 
 import trio
-from laws.value_types import DECLARATIONS, TYPES
-from migration_programs import loaded
-from model_backends import BACKENDS
-from workflow_trial import POLL_SECONDS, Provider, call, fault, run_on_backend
 
 from somac.check import check
 from somac.frontend.diagnostics import Severity
+from tests.runtime.migrations.migration_programs import loaded
+from tests.runtime.workflows.workflow_trial import (
+    POLL_SECONDS,
+    Provider,
+    call,
+    fault,
+    run_on_backend,
+)
+from tests.system.model.laws.value_types import DECLARATIONS, TYPES
+from tests.system.model.model_backends import BACKENDS
 
 PARKED_SECONDS = 120
 

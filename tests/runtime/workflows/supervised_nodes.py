@@ -4,7 +4,6 @@ from contextvars import Context
 from functools import partial
 
 import trio
-from workflow_trial import POLL_SECONDS, fault
 
 from somart.cluster.engine import ClusterEngine
 from somart.core.context.job_context import ATTEMPT
@@ -15,6 +14,7 @@ from somart.core.jobs.running_job import RunningJob
 from somart.core.schema.check import SchemaMismatch
 from somart.core.schema.start import check_schema
 from somart.core.storage.interface import TRANSIENT
+from tests.runtime.workflows.workflow_trial import POLL_SECONDS, fault
 
 
 class SupervisedNodes:

@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from migration_programs import spec_of
 
 from somac.data.migration_check import compare
 from somart.core.errors import SomaError
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import spec_of
 
 pytestmark = pytest.mark.slow
 

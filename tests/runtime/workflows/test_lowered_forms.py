@@ -4,12 +4,12 @@ import os
 from pathlib import Path
 
 import pytest
-from module_printer import cell_text
 
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.support.module_printer import cell_text
 
 FORMS = sorted(Path(__file__).with_name("lowered").glob("*.cell"))
 

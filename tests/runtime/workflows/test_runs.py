@@ -6,7 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from migration_programs import spec_of
 
 from somac.cli import run_command
 from somart.core.base import limits
@@ -14,6 +13,7 @@ from somart.core.errors import SomaError
 from somart.core.schema.model import digest_of, schema_of
 from somart.core.workflows.registry import Workflows
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import spec_of
 
 pytestmark = pytest.mark.slow
 

@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from laws.deployment import Deployment, soma
-from laws.service_program import Call
-from postgres_server import needs_postgres, wait_until
-from workflow_programs import CELL
-from workflow_trial import RESPONSE_SECONDS, Provider, call, run_on_backend
 
 from somac.cli import run_command
 from somart.core.executor.operator_actions import QUEUE
+from tests.runtime.workflows.workflow_programs import CELL
+from tests.runtime.workflows.workflow_trial import RESPONSE_SECONDS, Provider, call, run_on_backend
+from tests.support.postgres import needs_postgres, wait_until
+from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.service_program import Call
 
 pytestmark = pytest.mark.slow
 

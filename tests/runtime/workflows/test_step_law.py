@@ -3,13 +3,13 @@
 from math import gcd
 
 import pytest
-import workflow_trial
-from migration_programs import loaded, spec_of
-from step_law import CARRIERS, LEAVES, StepProgram, check_step_law
 
 from somac.check import check
 from somac.typecheck.sequential_types import SequentialTypes
 from somac.workflows.stored_variables import StoredVariables
+from tests.runtime.migrations.migration_programs import loaded, spec_of
+from tests.runtime.workflows import workflow_trial
+from tests.runtime.workflows.step_law import CARRIERS, LEAVES, StepProgram, check_step_law
 
 SEEDS, SIZE = range(5), 8
 

@@ -4,10 +4,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from laws.deployment import Deployment
-from laws.service_program import Call
-from migration_programs import spec_of
-from postgres_server import wait_until
 
 from somac.cli import run_command
 from somac.data.migration_check import compare
@@ -16,6 +12,10 @@ from somac.workflows.encryption import job_protection
 from somart.cluster.strong.log_encryption import needs_encryption
 from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import spec_of
+from tests.support.postgres import wait_until
+from tests.system.model.laws.deployment import Deployment
+from tests.system.model.laws.service_program import Call
 
 CARDS = "memory { cards: Map<String, String> [persistent, encrypted] }"
 STRONG = "scale { replicas: 1, consistency: strong }"

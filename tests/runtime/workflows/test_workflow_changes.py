@@ -4,14 +4,14 @@ import re
 
 import pytest
 import trio
-import workflow_trial as trial
-from migration_programs import one_quick, spec_of
 
 from somac.cli.commands import invoke
 from somac.data.migration_check import compare
 from somart.core.errors import SomaError
 from somart.core.schema.check import SchemaCheck
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import one_quick, spec_of
+from tests.runtime.workflows import workflow_trial as trial
 
 pytestmark = pytest.mark.slow
 

@@ -4,17 +4,23 @@ import re
 
 import pytest
 import trio
-from migration_programs import one_quick
-from postgres_server import needs_postgres
-from workflow_law import check_law
-from workflow_programs import CELL, RETRIES
-from workflow_trial import POLL_SECONDS, Provider, call, fault, run_on_backend
 
 from somart.core.executor.continued_runs import ContinuedRuns
 from somart.core.schema.step_change import StepChange
 from somart.core.workflows.run_jobs import RunJobs
 from somart.core.workflows.watches import Watches
 from somart.core.workflows.workflow import Workflow
+from tests.runtime.migrations.migration_programs import one_quick
+from tests.runtime.workflows.workflow_law import check_law
+from tests.runtime.workflows.workflow_programs import CELL, RETRIES
+from tests.runtime.workflows.workflow_trial import (
+    POLL_SECONDS,
+    Provider,
+    call,
+    fault,
+    run_on_backend,
+)
+from tests.support.postgres import needs_postgres
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,6 @@ import re
 from pathlib import Path
 
 import pytest
-from migration_programs import spec_of
-from module_printer import cell_text
 
 from somac.check import check
 from somac.cli import run_command
@@ -19,6 +17,8 @@ from somac.lsp.outline import outline
 from somac.manifest import Manifest
 from somac.reports.describe import describe
 from somart.testing import TestApp
+from tests.runtime.migrations.migration_programs import spec_of
+from tests.support.module_printer import cell_text
 
 BILLING, SHIPPING = PROGRAMS = sorted(Path(__file__).with_name("programs").glob("*.cell"))
 CELL = """cell Shop {{

@@ -10,19 +10,25 @@ from random import Random
 
 import pytest
 import trio
-from migration_programs import errors_of
-from model_backends import BACKENDS, SqliteProcess, _simulate
-from sequential_reading import readings
-from simulated_cluster import SimulatedCluster
-from supervised_nodes import SupervisedNodes
-from workflow_operator import Operator, Progress
-from workflow_programs import WINDOW, RandomWorkflow
-from workflow_trial import Provider, on_postgres, run_quietly, run_script, version_of
 
 from somart.core.backends.backup_file import BackupReader
 from somart.core.base import limits
 from somart.sim.simulated_app import StandaloneProcess
 from somart.standalone.restore import restore
+from tests.runtime.migrations.migration_programs import errors_of
+from tests.runtime.workflows.sequential_reading import readings
+from tests.runtime.workflows.supervised_nodes import SupervisedNodes
+from tests.runtime.workflows.workflow_operator import Operator, Progress
+from tests.runtime.workflows.workflow_programs import WINDOW, RandomWorkflow
+from tests.runtime.workflows.workflow_trial import (
+    Provider,
+    on_postgres,
+    run_quietly,
+    run_script,
+    version_of,
+)
+from tests.system.model.model_backends import BACKENDS, SqliteProcess, _simulate
+from tests.system.model.simulated_cluster import SimulatedCluster
 
 CLUSTER_KILL_SHARE = 0.06
 LAW_BACKENDS = BACKENDS | {

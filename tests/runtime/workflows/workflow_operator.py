@@ -6,12 +6,12 @@ from functools import partial
 from typing import NamedTuple
 
 import trio
-from supervised_nodes import despite_outages
-from workflow_programs import ENDS, KEEP_SECONDS
 
 from somart.core.context.call_context import BY_HAND, SYSTEM, call_scope
 from somart.core.errors import SomaError
 from somart.core.jobs.transactions import resolved, transact
+from tests.runtime.workflows.supervised_nodes import despite_outages
+from tests.runtime.workflows.workflow_programs import ENDS, KEEP_SECONDS
 
 OVER = (*ENDS, "new")
 STALL_SECONDS = 120

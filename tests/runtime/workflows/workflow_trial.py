@@ -9,21 +9,20 @@ from pathlib import Path
 from random import Random
 from types import SimpleNamespace
 
-import postgres_cluster
 import pytest
-import simulated_cluster
 import trio
-from history_recorder import History
-from migration_programs import STRONG, spec_of
-from model_backends import BACKENDS
-from postgres_server import database_name
-from workflow_programs import reply_to
 
 from somac.cli import run_command
 from somart import std
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.sim.fake_http_service import FakeHttpService
+from tests.runtime.migrations.migration_programs import STRONG, spec_of
+from tests.runtime.workflows.workflow_programs import reply_to
+from tests.support.postgres import database_name
+from tests.system.model import postgres_cluster, simulated_cluster
+from tests.system.model.history_recorder import History
+from tests.system.model.model_backends import BACKENDS
 
 LOST_SHARE = 0.3
 RESPONSE_SECONDS, POLL_SECONDS, PATIENCE_SECONDS = 0.2, 0.1, 500

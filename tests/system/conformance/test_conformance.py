@@ -74,7 +74,7 @@ def run_case(tmp_path_factory, monkeypatch, capsys):
             for run in expected["run"]:
                 argv = command_line(run["args"], path.name)
                 if argv[0] == "serve":
-                    from serving_cases import check_served
+                    from tests.system.conformance.serving_cases import check_served
 
                     check_served(argv, run["request"], folder)
                 elif run.get("process"):

@@ -12,10 +12,12 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 import httpx
-from node_processes import NodeProcess
-from postgres_server import wait_until
 
-FOLDER = Path(__file__).resolve().parents[2] / "examples" / "helpdesk"
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.paths import ROOT
+from tests.support.postgres import wait_until
+
+FOLDER = ROOT / "examples" / "helpdesk"
 MAIN = FOLDER / "main.cell"
 PASSWORD = "tea with milk"
 DECLINED_SEATS = 13

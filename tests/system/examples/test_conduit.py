@@ -2,15 +2,15 @@
 
 import importlib
 import sys
-from pathlib import Path
 
 import httpx
 import pytest
 import trio
 
 from somac.cli import run_command
+from tests.support.paths import ROOT
 
-FOLDER = Path(__file__).resolve().parents[2] / "examples" / "conduit"
+FOLDER = ROOT / "examples" / "conduit"
 MAIN = str(FOLDER / "main.cell")
 
 

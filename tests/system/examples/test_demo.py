@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import ROOT
+
 LIMIT_SECONDS = 240
 PHASES = ["1", "2", "3", "4", "5", "6", "6 again"]
 SEEN = {"2": 5, "3": 10, "4": 10, "5": 15, "6": 15, "6 again": 15}

@@ -8,12 +8,12 @@ import sys
 from pathlib import Path
 
 import pytest
-from soak_cases import ci_keeps
 
 from somac.cli import run_command
 from somac.frontend.editions import edition_of
+from tests.support.paths import ROOT
+from tests.support.soak_cases import ci_keeps
 
-ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
 OLDER = [
     f"../tests/programs/{name}"

@@ -13,9 +13,9 @@ import pytest
 
 from somac import __version__
 from somac.cli import run_command
+from tests.support.paths import ROOT, TESTS
 
-ROOT = Path(__file__).resolve().parents[2]
-GOLDEN = ROOT / "tests" / "golden"
+GOLDEN = TESTS / "golden"
 NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders"]
 
 

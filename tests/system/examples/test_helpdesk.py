@@ -7,13 +7,20 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from helpdesk_service import DECLINED_SEATS, FOLDER, MAIN, Client, Service, previous_version
-from ports import free_port
-from postgres_server import wait_until
 from schemathesis.cli import schemathesis
-from soak_cases import ci_keeps
 
 from somac.cli import run_command
+from tests.support.ports import free_port
+from tests.support.postgres import wait_until
+from tests.support.soak_cases import ci_keeps
+from tests.system.examples.helpdesk_service import (
+    DECLINED_SEATS,
+    FOLDER,
+    MAIN,
+    Client,
+    Service,
+    previous_version,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -10,12 +10,12 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from helpdesk_service import MAIN, Service
-from node_processes import NodeProcess
 
 from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.model.slot_properties import SlotRules
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.system.examples.helpdesk_service import MAIN, Service
 
 pytestmark = pytest.mark.slow
 

@@ -1,18 +1,15 @@
 """The seeded data of the reference product in bench/grown."""
 
 import hashlib
-import sys
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
 pytest.importorskip("symspellpy")
-sys.path.append(str(Path(__file__).parents[2] / "bench" / "grown"))
 
-from dataset import NOTE_BYTES, Sampler
-from generator import grow
-from loader import load, write_csv
+from bench.grown.dataset import NOTE_BYTES, Sampler
+from bench.grown.generator import grow
+from bench.grown.loader import load, write_csv
 
 pytestmark = pytest.mark.slow
 SCALE = 0.002

@@ -5,10 +5,11 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-import etcd_apps
 import trio
-from etcd_members import Members
-from history_recorder import play
+
+from tests.backends.etcd import etcd_apps
+from tests.backends.etcd.etcd_members import Members
+from tests.system.model.history_recorder import play
 
 
 class EtcdCluster:

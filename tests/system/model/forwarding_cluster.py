@@ -7,16 +7,23 @@ from collections import Counter
 from dataclasses import replace
 from io import StringIO
 
-import lossy_peers
 import pytest
 import trio
-from history_recorder import ABORTED, CONFLICTED, ERROR, INDEFINITE, OK, UNAVAILABLE
-from postgres_cluster import PostgresCluster, record_on_postgres
 
 from somart.core.http.application import SiteOptions
 from somart.core.http.message import Request
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.backends.postgres import lossy_peers
+from tests.system.model.history_recorder import (
+    ABORTED,
+    CONFLICTED,
+    ERROR,
+    INDEFINITE,
+    OK,
+    UNAVAILABLE,
+)
+from tests.system.model.postgres_cluster import PostgresCluster, record_on_postgres
 
 STATUSES = {200: OK, 422: ABORTED, 409: CONFLICTED, 503: UNAVAILABLE, 504: INDEFINITE}
 

@@ -9,11 +9,11 @@ from itertools import count
 from typing import Any, NamedTuple
 
 import trio
-from program_generator import CELL
-from scenario_generator import Request
 
 from somart.core.errors import CONFLICT, SomaError
 from somart.core.txn.transaction import CURRENT
+from tests.system.model.program_generator import CELL
+from tests.system.model.scenario_generator import Request
 
 CLIENT_TIMEOUT_SECONDS = 8
 

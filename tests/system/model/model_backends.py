@@ -10,17 +10,17 @@ from functools import partial
 from pathlib import Path
 
 import trio
-from etcd_cluster import record_on_etcd
-from forwarding_cluster import record_with_forwarding
-from index_audit import IndexedMember, drop_stored_indexes, index_mismatches
-from postgres_cluster import record_on_postgres
-from remote_nodes import record_on_remote_store
-from simulated_cluster import SimulatedCluster
 
 from somart import App
 from somart.core.backends.sqlite.disk_writer import LocalDisk
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.sim.simulated_app import StandaloneProcess
+from tests.system.model.etcd_cluster import record_on_etcd
+from tests.system.model.forwarding_cluster import record_with_forwarding
+from tests.system.model.postgres_cluster import record_on_postgres
+from tests.system.model.remote_nodes import record_on_remote_store
+from tests.system.model.simulated_cluster import SimulatedCluster
+from tests.system.simulation.index_audit import IndexedMember, drop_stored_indexes, index_mismatches
 
 NODE_FAULTS = ("crash", "upgrade")
 REMOTE_FAULTS = (*NODE_FAULTS, "database", "database")

@@ -10,9 +10,17 @@ from collections import Counter
 from copy import deepcopy
 from typing import NamedTuple
 
-from features.base import Arguments, Mismatch, Rejected, expect
-from history_recorder import ABORTED, CONFLICTED, ERROR, INDEFINITE, OK, PENDING, UNAVAILABLE
-from program_generator import FAILED
+from tests.system.model.features.base import Arguments, Mismatch, Rejected, expect
+from tests.system.model.history_recorder import (
+    ABORTED,
+    CONFLICTED,
+    ERROR,
+    INDEFINITE,
+    OK,
+    PENDING,
+    UNAVAILABLE,
+)
+from tests.system.model.program_generator import FAILED
 
 
 class Record(NamedTuple):

@@ -10,12 +10,6 @@ from dataclasses import replace
 from functools import lru_cache
 
 import pytest
-from features.base import Mismatch
-from features.slots import VERSIONS
-from history_recorder import History
-from model_checker import check
-from program_generator import Program
-from scenario_generator import Scenario, generate_scenario
 
 from somac.check import check as check_program
 from somac.codegen import generate, load_in_memory
@@ -24,6 +18,12 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.sim.failure_minimizer import ddmin
+from tests.system.model.features.base import Mismatch
+from tests.system.model.features.slots import VERSIONS
+from tests.system.model.history_recorder import History
+from tests.system.model.model_checker import check
+from tests.system.model.program_generator import Program
+from tests.system.model.scenario_generator import Scenario, generate_scenario
 
 BURSTS = 10
 MINIMIZER_RUNS = 60
@@ -132,7 +132,7 @@ class Trial:
     def _describe(self, scenario, history, mismatch):
         events = [(call.at, str(call)[:200]) for call in history.calls]
         events += [(fault.at, str(fault)) for fault in scenario.faults]
-        command = f"tests/soak/model_campaign.py {self.backend.name} 1 {self.seed}"
+        command = f"python -m tests.soak.model_campaign {self.backend.name} 1 {self.seed}"
         command += f" --bursts {self.bursts} --crowd {self.crowd}"
         return "\n".join(
             [

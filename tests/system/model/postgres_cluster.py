@@ -13,12 +13,6 @@ from random import Random
 
 import pytest
 import trio
-from etcd_apps import until
-from faulty_proxy import CUTS, Proxy
-from history_recorder import DIED, DOWN, play
-from postgres_server import PostgresServer, database_name, url_of
-from scenario_generator import Scenario
-from simulated_cluster import SETTLE_SECONDS
 from trio.testing import MockClock
 
 from somac.cli import run_command
@@ -31,6 +25,12 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.std import clock
 from somart.postgres.database_node import DatabaseNode, DatabaseSettings
 from somart.postgres.store.feed import DatabaseClock
+from tests.backends.etcd.etcd_apps import until
+from tests.backends.postgres.faulty_proxy import CUTS, Proxy
+from tests.support.postgres import PostgresServer, database_name, url_of
+from tests.system.model.history_recorder import DIED, DOWN, play
+from tests.system.model.scenario_generator import Scenario
+from tests.system.model.simulated_cluster import SETTLE_SECONDS
 
 CUT_RATE = 0.2
 """The share of a node's commits that are cut during a `cut` fault."""

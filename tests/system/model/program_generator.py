@@ -13,8 +13,8 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
-from features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
-from features.base import Operation
+from tests.system.model.features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
+from tests.system.model.features.base import Operation
 
 CELL = "Generated"
 FAILED = "failed"

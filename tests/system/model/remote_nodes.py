@@ -5,9 +5,6 @@ from __future__ import annotations
 from functools import partial
 
 import trio
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
-from simulated_cluster import SimulatedCluster
 
 from somart import App
 from somart.core.jobs.dispatcher import JobDispatcher
@@ -15,6 +12,9 @@ from somart.core.jobs.timers import run_timers
 from somart.core.storage.table_writes import TableWrites
 from somart.sim.simulated_app import StandaloneProcess
 from somart.sim.virtual_time import EPOCH_MS
+from tests.system.model.simulated_cluster import SimulatedCluster
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 LATENCY_SECONDS = 0.002
 FAILURE_RATE = 0.1

@@ -8,8 +8,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import trio
-from history_recorder import OK, final_state
-from index_audit import finish_indexes, index_mismatches
 
 from somart import App
 from somart.cluster.online_backup import member_backup
@@ -18,6 +16,8 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.std.clock import ClockOverride
 from somart.standalone.backup import standalone_backup
 from somart.standalone.restore import restore
+from tests.system.model.history_recorder import OK, final_state
+from tests.system.simulation.index_audit import finish_indexes, index_mismatches
 
 
 async def take_backup(spec, name, wake, app):

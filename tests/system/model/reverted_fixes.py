@@ -6,11 +6,6 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import pytest
-from laws.entry_points import EntryPointTrial
-from laws.generic_helpers import GenericTrial
-from laws.trial import LawTrial
-from model_backends import BACKENDS
-from model_trial import Trial
 
 from somac.check import passes
 from somac.cli import upgrade
@@ -34,6 +29,11 @@ from somart.core.txn.slot import Slot
 from somart.core.txn.slot_rows import SlotRows
 from somart.core.txn.transaction import CURRENT
 from somart.core.workflows import workflow
+from tests.system.model.laws.entry_points import EntryPointTrial
+from tests.system.model.laws.generic_helpers import GenericTrial
+from tests.system.model.laws.trial import LawTrial
+from tests.system.model.model_backends import BACKENDS
+from tests.system.model.model_trial import Trial
 
 
 class Bug(NamedTuple):

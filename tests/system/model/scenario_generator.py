@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
 
-from features.base import KEYS
+from tests.system.model.features.base import KEYS
 
 FIRST_BURST_MS = 2_000
 BURST_GAPS_MS = (150, 400, 900, 2_500)

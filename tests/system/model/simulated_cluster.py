@@ -5,14 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 import trio
-from history_recorder import DIED, DOWN, History, play
-from restored_nodes import record_restore, take_backup
-from scripted import Stage
 
 from somart.sim import fault_schedule
 from somart.sim.machine import LEAVING_MS
 from somart.sim.random_clients import ClientWorkload
 from somart.sim.simulation import Simulation, SimulationSettings
+from tests.system.model.history_recorder import DIED, DOWN, History, play
+from tests.system.model.restored_nodes import record_restore, take_backup
+from tests.system.simulation.scripted import Stage
 
 SETTLE_SECONDS = 14
 """The time after the last fault in which all background work that is due must have run."""

@@ -1,10 +1,10 @@
 """Generated services respond alike on one node and on three, and the law notices when not."""
 
 import pytest
-from laws.cluster_trial import FORMS, TIMER_CELL, ClusterTrial
 
 from somac.check.storage import unshared_cells
 from somart.cluster.member_links import MemberLinks
+from tests.system.model.laws.cluster_trial import FORMS, TIMER_CELL, ClusterTrial
 
 pytestmark = pytest.mark.slow
 

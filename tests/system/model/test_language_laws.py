@@ -3,9 +3,10 @@
 from functools import cache
 
 import pytest
-from laws.entry_points import ENDINGS, EntryPointTrial
-from laws.generic_helpers import FORMS, GENERIC_FORMS, LIMIT_FORMS, GenericTrial
-from laws.value_types import TYPES
+
+from tests.system.model.laws.entry_points import ENDINGS, EntryPointTrial
+from tests.system.model.laws.generic_helpers import FORMS, GENERIC_FORMS, LIMIT_FORMS, GenericTrial
+from tests.system.model.laws.value_types import TYPES
 
 pytestmark = pytest.mark.slow
 generic_trial = cache(GenericTrial)  # all forms are compared with the same typed results

@@ -6,15 +6,15 @@ from itertools import count
 from random import Random
 
 import pytest
-from laws.constructs import MISTAKES
-from laws.coverage import TRAITS, PairCoverage
-from laws.deployment import Deployment, soma
-from laws.transformations import LAWS, Law
-from laws.trial import LawTrial
-from laws.value_types import TYPES
-from postgres_server import needs_postgres
 
 from somart.core.values.scalars import SCALARS
+from tests.support.postgres import needs_postgres
+from tests.system.model.laws.constructs import MISTAKES
+from tests.system.model.laws.coverage import TRAITS, PairCoverage
+from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.transformations import LAWS, Law
+from tests.system.model.laws.trial import LawTrial
+from tests.system.model.laws.value_types import TYPES
 
 pytestmark = pytest.mark.slow
 
@@ -118,4 +118,4 @@ def test_a_false_law_is_found_and_singled_out(false_law, subject, monkeypatch):
     trial.program.add_slot("unread", "List<Int>")
     mismatch = trial.mismatch()
     assert mismatch.startswith(f"{subject}:")
-    assert trial.report(mismatch).endswith("law_campaign.py 1 1 --laws false_law")
+    assert trial.report(mismatch).endswith("law_campaign 1 1 --laws false_law")

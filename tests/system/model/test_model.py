@@ -4,16 +4,16 @@ import ast
 from pathlib import Path
 
 import pytest
-from etcd_members import needs_etcd
-from features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
-from features.base import KEYS
-from history_recorder import OK
-from model_backends import BACKENDS
-from model_trial import Trial
-from postgres_server import needs_postgres
-from program_generator import Program
 
 from somart.standalone.restore import _RestoreWriter
+from tests.backends.etcd.etcd_members import needs_etcd
+from tests.support.postgres import needs_postgres
+from tests.system.model.features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
+from tests.system.model.features.base import KEYS
+from tests.system.model.history_recorder import OK
+from tests.system.model.model_backends import BACKENDS
+from tests.system.model.model_trial import Trial
+from tests.system.model.program_generator import Program
 
 pytestmark = pytest.mark.slow
 

@@ -3,9 +3,10 @@
 from functools import cache
 
 import pytest
-from model_backends import BACKENDS
-from model_trial import Trial
-from reverted_fixes import BUGS
+
+from tests.system.model.model_backends import BACKENDS
+from tests.system.model.model_trial import Trial
+from tests.system.model.reverted_fixes import BUGS
 
 pytestmark = pytest.mark.slow
 
@@ -31,5 +32,5 @@ def test_a_report_shows_the_seed_the_program_and_a_shorter_history(monkeypatch):
     calls = len(trial.history.calls)
     report = trial.report(mismatch, runs=9)
     assert trial.program.source() in report
-    assert f"model_campaign.py {bug.backend} 1 {seed}" in report
+    assert f"model_campaign {bug.backend} 1 {seed}" in report
     assert 0 < report.count(" ms  n1 ") < calls / 2

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
-from workloads import CAMPAIGNS, failures, run, settings_of
+
+from tests.system.simulation.workloads import CAMPAIGNS, failures, run, settings_of
 
 RING = CAMPAIGNS["ring"].changes
 Patch = pytest.MonkeyPatch

@@ -6,9 +6,6 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from random import Random
 
-from index_audit import IndexedMember, finish_indexes, index_mismatches
-from programs import program
-
 from somart.cluster.raft.service import ServiceConfig
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.values import Value
@@ -16,6 +13,8 @@ from somart.sim.client_operations import OK, ClientOperation
 from somart.sim.cluster_clients import ClusterWorkload
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import ProcessContext
+from tests.system.simulation.index_audit import IndexedMember, finish_indexes, index_mismatches
+from tests.system.simulation.programs import program
 
 Figures = Counter[str]
 """How often what has happened, in a run or in a campaign."""

@@ -8,17 +8,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from pathlib import Path
 from random import Random
 from typing import Any
 
-from programs import compiled
-from scripted import Stage
-
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
 from somart.sim.machine import Machine
+from tests.support.paths import TESTS
+from tests.system.simulation.programs import compiled
+from tests.system.simulation.scripted import Stage
 
-PRICING = Path(__file__).parents[2] / "tests" / "programs" / "pricing" / "app.cell"
+PRICING = TESTS / "programs" / "pricing" / "app.cell"
 NODES = 50
 REFUSED = "refused"
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from linearizability import check
-from sequential_models import MODELS, find_double_transitions
-from serializability import check_appends, check_registers
-
 from somart.sim.history_file import CallHistory, HistoryError
+from tests.system.simulation.linearizability import check
+from tests.system.simulation.sequential_models import MODELS, find_double_transitions
+from tests.system.simulation.serializability import check_appends, check_registers
 
 
 def find_history_violations(history: CallHistory) -> list[str]:

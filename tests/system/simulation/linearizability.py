@@ -12,9 +12,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sequential_models import MODELS, SequentialModel, State
-
 from somart.sim.history_file import FAIL, UNKNOWN, CallHistory, HistoryCall, deadlines
+from tests.system.simulation.sequential_models import MODELS, SequentialModel, State
 
 MOST_CONFIGURATIONS = 2_000_000
 

@@ -6,11 +6,10 @@ from collections import Counter
 from collections.abc import Sequence
 from random import Random
 
-from bundled import Bundled, Choice
-from strong_clients import SHORT_LOG
-
 from somart.sim.client_operations import UNKNOWN
 from somart.sim.cluster_node import SimulatedMember
+from tests.system.simulation.bundled import Bundled, Choice
+from tests.system.simulation.strong_clients import SHORT_LOG
 
 
 class Payments(Bundled):

@@ -8,12 +8,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-import planted_jobs  # noqa: F401 — its bugs are counted with these
-from bug_injection import MUTANTS, RING, Patch, mutant
 from msgspec.structs import replace
-from planted_causal import counts_as_seen_what_anybody_has_seen
-from planted_stale_restore import OLDER
-from workloads import CAMPAIGNS
 
 from somart.cluster.eventual import disk_versions, replica_state, version_table
 from somart.cluster.eventual import replicated_memory as engine
@@ -43,6 +38,11 @@ from somart.core.protocols import key_versions
 from somart.core.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from somart.core.protocols.wire.io_actions import Send
 from somart.core.protocols.wire.messages import Batch, GetReply, IdBlock
+from tests.system.simulation import planted_jobs  # noqa: F401 — its bugs are counted with these
+from tests.system.simulation.bug_injection import MUTANTS, RING, Patch, mutant
+from tests.system.simulation.planted_causal import counts_as_seen_what_anybody_has_seen
+from tests.system.simulation.planted_stale_restore import OLDER
+from tests.system.simulation.workloads import CAMPAIGNS
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
 """Faults that keep nodes from learning of departures."""

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from bug_injection import RING, Patch, mutant
-
 from somart.cluster.replication.causal_catchup import CausalCoverage
 from somart.cluster.replication.causal_delivery import Causality
 from somart.cluster.replication.causal_retention import RetainedWrites
 from somart.cluster.replication.orphan_entries import OrphanSegments
 from somart.cluster.replication.version_vector import VersionVector
 from somart.core.protocols.wire.messages import Batch
+from tests.system.simulation.bug_injection import RING, Patch, mutant
 
 
 @mutant("causal")

@@ -5,12 +5,11 @@ from __future__ import annotations
 import secrets
 from typing import Any
 
-from bug_injection import Patch, mutant
-from workloads import CAMPAIGNS
-
 from somart.cluster.job_ownership import ClusterJobOwnership
 from somart.core.jobs import running_job
 from somart.core.jobs.runner_lease import RunnerMonitor
+from tests.system.simulation.bug_injection import Patch, mutant
+from tests.system.simulation.workloads import CAMPAIGNS
 
 PAYMENTS = CAMPAIGNS["payments"].changes
 

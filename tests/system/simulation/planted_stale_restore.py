@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from bug_injection import Patch, mutant
-
 from somart.cluster.ids.id_allocator import IdAllocator
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.stale_restore import StaleRestoreGuard
+from tests.system.simulation.bug_injection import Patch, mutant
 
 OLDER = ("older", "older", "crash", "partition", "leave")
 

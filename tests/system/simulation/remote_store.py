@@ -13,7 +13,6 @@ from random import Random
 from typing import Any
 
 import trio
-from remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
 from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN, SomaError
@@ -37,6 +36,13 @@ from somart.core.storage.interface import (
 from somart.core.storage.overlay import Overlay
 from somart.core.storage.rows import Item, Key, Move, TableEntry, TransitionEntry
 from somart.core.storage.table_writes import TableWrites
+from tests.system.simulation.remote_database import (
+    Rank,
+    Read,
+    RemoteDatabase,
+    RemoteTable,
+    Snapshot,
+)
 
 _PROVISIONAL = 1 << 62
 """Record keys from here on are replaced at commit."""

@@ -24,9 +24,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from graph_cycles import shortest_cycle, strong_components
-
 from somart.sim.history_file import FAIL, OK, HistoryCall, HistoryError, deadlines
+from tests.system.simulation.graph_cycles import shortest_cycle, strong_components
 
 WW, WR, RW, REAL_TIME = "ww", "wr", "rw", "rt"
 Edges = dict[int, dict[int, str]]

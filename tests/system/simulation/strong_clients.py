@@ -6,9 +6,6 @@ from collections.abc import Iterable, Sequence
 from random import Random
 from typing import Any
 
-from bundled import PER_KEY, Asking, Choice
-from history_checker import find_history_violations
-
 from somart.cluster.raft.service import ServiceConfig
 from somart.core.values import Value
 from somart.sim import history_file as histories
@@ -17,6 +14,8 @@ from somart.sim.cluster_clients import has_majority
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.history_file import CallHistory, HistoryCall, freeze
 from somart.sim.machine import Machine
+from tests.system.simulation.bundled import PER_KEY, Asking, Choice
+from tests.system.simulation.history_checker import find_history_violations
 
 SHORT_LOG = ServiceConfig(log_entries=40, retained_entries=10, chunk_bytes=500)
 """Logs that are cut every now and then, so that who was away needs a snapshot, in many pieces."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from programs import compiled
-from scripted import Stage
 
 from somart.core.jobs.served_ticks import ServedTicks
 from somart.sim.cluster_node import SimulatedMember
+from tests.system.simulation.programs import compiled
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

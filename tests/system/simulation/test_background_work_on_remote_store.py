@@ -8,9 +8,6 @@ from random import Random
 import pytest
 import trio
 import trio.testing
-from programs import compiled
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
 
 from somart import App
 from somart.core.base import limits
@@ -21,6 +18,9 @@ from somart.core.jobs.job_admin import drop, list_jobs
 from somart.core.jobs.timers import run_timers
 from somart.core.storage.hints import hinted
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.system.simulation.programs import compiled
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
 
 pytestmark = pytest.mark.slow
 

@@ -1,12 +1,12 @@
 """Reads of a slot that is sharded over a cluster are batched, unless it is causal."""
 
 import pytest
-from scripted import Stage
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
+from tests.system.simulation.scripted import Stage
 
 SOURCE = """cell Orders {
     memory { orders: Map<String, Map> [persistent] }

@@ -1,6 +1,6 @@
 """Dozens of seeds, and thousands in `make soak`: 3 to 7 nodes, ten virtual minutes of faults each.
 
-Each failure prints the command that replays it, and `python tests/soak/simulate_campaign.py 1 SEED`
+Each failure prints the command that replays it, and `python -m tests.soak.simulate_campaign 1 SEED`
 shows a minimized trace.
 """
 
@@ -12,16 +12,24 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Any
 
 import pytest
-from bundled import Figures
-from planted import MUTANTS
-from soak_cases import ci_keeps
-from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.soak import simulate_campaign
+from tests.support.paths import ROOT
+from tests.support.soak_cases import ci_keeps
+from tests.system.simulation.bundled import Figures
+from tests.system.simulation.planted import MUTANTS
+from tests.system.simulation.workloads import (
+    ALL,
+    CAMPAIGNS,
+    NAMES,
+    campaign,
+    failures,
+    run,
+    settings_of,
+)
 
 
 def chunks(total: int, size: int) -> list[Any]:
@@ -131,9 +139,7 @@ def test_regression_seeds(kind: str) -> None:
 
 
 SCRIPT = """
-import sys
-sys.path.insert(0, "tests/simulation")
-from workloads import CAMPAIGNS, NAMES, run, settings_of
+from tests.system.simulation.workloads import CAMPAIGNS, NAMES, run, settings_of
 for number, name in enumerate(NAMES):
     print(run(name, settings_of(40 + number, nodes=3, minutes=3, calls=120)).digest())
 """
@@ -163,15 +169,12 @@ def test_a_failure_names_the_command_that_replays_it(capsys: pytest.CaptureFixtu
     mutant = MUTANTS["drops_one_acknowledged_batch"]
     found = mutant.found(30)
     assert found is not None
-    command = re.search(r"^replay: python (.*simulate_campaign\.py) (replay .*)$", found[1], re.M)
+    command = re.search(r"^replay: python -m (\S+) (replay .*)$", found[1], re.M)
     assert command is not None
-    assert (ROOT / command[1]).is_file()
+    assert command[1] == simulate_campaign.__name__
     with pytest.MonkeyPatch.context() as patch:
         mutant.plant(patch)
-        patch.syspath_prepend(str(ROOT / "tests" / "soak"))
         patch.setattr(sys, "argv", [command[1], *command[2].split()])
-        from simulate_campaign import main
-
-        assert main() == 1
+        assert simulate_campaign.main() == 1
     first = found[1].splitlines()[1]
     assert first in capsys.readouterr().out

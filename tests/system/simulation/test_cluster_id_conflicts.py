@@ -6,13 +6,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.replication.version_vector import member_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import OK
 from somart.sim.machine import Machine
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

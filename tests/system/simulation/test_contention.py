@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.strong.local_half import LocalHalves
 from somart.sim.client_operations import ERROR, OK, UNKNOWN
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from programs import FOLDER, compiled
-from scripted import Stage
 
 from somart.core.storage.interface import ALL
 from somart.sim.client_operations import RUNNING
+from tests.system.simulation.programs import FOLDER, compiled
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -8,9 +8,6 @@ from random import Random
 from shutil import copytree
 
 import pytest
-from index_audit import drop_stored_indexes, finish_indexes, index_mismatches
-from scripted import Stage
-from strong_clients import SHORT_LOG
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -21,6 +18,13 @@ from somart.core.backends.sqlite.database import Database
 from somart.core.backends.sqlite.disk_health import storage_error
 from somart.core.base.editions import LATEST
 from somart.sim import cluster_node
+from tests.system.simulation.index_audit import (
+    drop_stored_indexes,
+    finish_indexes,
+    index_mismatches,
+)
+from tests.system.simulation.scripted import Stage
+from tests.system.simulation.strong_clients import SHORT_LOG
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,9 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
-from programs import compiled
-from scripted import Stage
+
+from tests.system.simulation.programs import compiled
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,6 @@ from functools import partial
 from random import Random
 
 import pytest
-from programs import compiled
-from scripted import Stage
 
 from somart.cluster.raft.settings import ServiceConfig
 from somart.cluster.replication.history_sync import HistorySync
@@ -14,6 +12,8 @@ from somart.core.base import limits
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import OK
 from somart.sim.cluster_node import SimulatedMember
+from tests.system.simulation.programs import compiled
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,10 @@ LAMPS = [f"lamp {number}" for number in range(8)]
 def run(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "BACKLOG_BYTES", 3_000)
     service = ServiceConfig(log_entries=8, retained_entries=2, chunk_bytes=500)
-    monkeypatch.setattr("scripted.SimulatedMember", partial(SimulatedMember, service=service))
+    monkeypatch.setattr(
+        "tests.system.simulation.scripted.SimulatedMember",
+        partial(SimulatedMember, service=service),
+    )
 
     def run(consistency, seed, script):
         (path := tmp_path / "lamps.cell").write_text(SOURCE.replace("CONSISTENCY", consistency))

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from fifty_nodes import REFUSED, fifty
 
 from somart.sim.client_operations import UNKNOWN
+from tests.system.simulation.fifty_nodes import REFUSED, fifty
 
 
 @pytest.mark.slow

@@ -11,7 +11,6 @@ from functools import cache
 from itertools import permutations
 
 import pytest
-from scripted import Stage
 
 from somac.codegen import generate, load_in_memory
 from somac.deploy import deployment_spec, files_for
@@ -20,6 +19,7 @@ from somac.manifest import Manifest
 from somart.cluster.membership.seed_survey import undecided_seeds
 from somart.core.base.editions import LATEST
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -12,9 +12,6 @@ import pytest
 import somart.std
 import trio
 import trio.testing
-from remote_database import RemoteDatabase
-from remote_store import Network, RemoteStore
-from scripted import Stage
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -31,6 +28,9 @@ from somart.core.txn.job_order import JobSequencer
 from somart.core.txn.job_ranks import POSITION
 from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.system.simulation.remote_database import RemoteDatabase
+from tests.system.simulation.remote_store import Network, RemoteStore
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

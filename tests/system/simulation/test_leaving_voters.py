@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.replication.version_vector import member_of
 from somart.sim.client_operations import OK
 from somart.sim.machine import Machine
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

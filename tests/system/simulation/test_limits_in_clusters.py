@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from programs import FOLDER, compiled
-from scripted import Stage
 
 from somart.sim.fake_http_service import FakeHttpService
+from tests.system.simulation.programs import FOLDER, compiled
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

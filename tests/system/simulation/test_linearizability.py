@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from itertools import permutations
-from pathlib import Path
 from random import Random
 from typing import Any
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from linearizability import SearchInconclusive, check, check_history
-from sequential_models import MODELS, SequentialModel, find_double_transitions
-from toy_store import run
 
 from somart.sim.history_file import (
     FAIL,
@@ -24,8 +20,16 @@ from somart.sim.history_file import (
     read_history,
     write_history,
 )
+from tests.support.paths import ROOT
+from tests.system.simulation.linearizability import SearchInconclusive, check, check_history
+from tests.system.simulation.sequential_models import (
+    MODELS,
+    SequentialModel,
+    find_double_transitions,
+)
+from tests.system.simulation.toy_store import run
 
-DOCS = Path(__file__).parents[2] / "docs" / "internals" / "history-format.md"
+DOCS = ROOT / "docs" / "internals" / "history-format.md"
 REGISTERS = MODELS["registers"]
 
 

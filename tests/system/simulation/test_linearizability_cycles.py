@@ -6,11 +6,11 @@ from random import Random
 from typing import Any
 
 import pytest
-from graph_cycles import shortest_cycle, strong_components
-from history_checker import find_history_violations
-from serializability import check_appends, check_registers
 
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, HistoryError
+from tests.system.simulation.graph_cycles import shortest_cycle, strong_components
+from tests.system.simulation.history_checker import find_history_violations
+from tests.system.simulation.serializability import check_appends, check_registers
 
 
 def tx(

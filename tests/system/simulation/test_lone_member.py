@@ -3,10 +3,10 @@
 from itertools import count
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.sim.client_operations import OK
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

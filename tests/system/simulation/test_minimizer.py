@@ -7,12 +7,12 @@ from collections.abc import Sequence
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from test_simulator import NoResend, run
-from toy_replication import Registers
 
 from somart.sim.failure_minimizer import Minimiser, ddmin, format_only_option, with_only
 from somart.sim.machine import ProcessContext
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
+from tests.system.simulation.test_simulator import NoResend, run
+from tests.system.simulation.toy_replication import Registers
 
 
 @settings(max_examples=50, deadline=None)

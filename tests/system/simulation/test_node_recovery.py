@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from programs import compiled, program
-from scripted import Stage
 
 from somart.cluster.redundancy_gate import RedundancyGate
 from somart.cluster.replication.status import raft_status
 from somart.core.backends.sqlite.disk_health import damaged_error
 from somart.core.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
 from somart.sim.client_operations import ERROR, OK
+from tests.system.simulation.programs import compiled, program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,6 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
-from programs import program
-from scripted import Stage
-from workloads import ALL, settings_of
 
 from somart.cluster.raft_voters import VoterManager
 from somart.cluster.strong.log_ids import LogIds
@@ -17,6 +14,9 @@ from somart.sim.cluster_clients import ClusterWorkload
 from somart.sim.cluster_invariants import duplicate_ids, unordered_ids
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.simulation import simulate
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
+from tests.system.simulation.workloads import ALL, settings_of
 
 pytestmark = pytest.mark.slow
 

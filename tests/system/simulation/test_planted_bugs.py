@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from planted import MUTANTS
-from workloads import failures, run, settings_of
 
 from somart.cluster.driver import NodeDriver
+from tests.system.simulation.planted import MUTANTS
+from tests.system.simulation.workloads import failures, run, settings_of
 
 SAMPLE = (
     "acknowledges_before_durable",

@@ -4,13 +4,13 @@ from collections import Counter
 from random import Random
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.raft import replicated_state as state
 from somart.cluster.strong.transactions import StrongCommitter
 from somart.core.storage.range_reads import RangeRead
 from somart.sim.client_operations import OK
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,6 @@ from itertools import count
 from random import Random
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.replication.remote_reads import ReadCoordinator
 from somart.core.base import limits
@@ -14,6 +12,8 @@ from somart.core.queries.execution import Execution
 from somart.core.storage import cursor
 from somart.sim import cluster_node
 from somart.sim.client_operations import ERROR, OK
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

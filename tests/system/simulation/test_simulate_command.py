@@ -8,11 +8,12 @@ import shlex
 from pathlib import Path
 
 import pytest
-from history_checker import find_history_violations
 
 from somac.cli import run_command
 from somart.sim.client_operations import ClientOperation
 from somart.sim.history_file import HistoryError, read_history, write_operations
+from tests.support.paths import TESTS
+from tests.system.simulation.history_checker import find_history_violations
 
 CELLS = Path(__file__).parent / "cells"
 
@@ -66,7 +67,7 @@ def test_nodes_use_the_timeouts_of_the_manifest(tmp_path: Path, capsys) -> None:
 def test_an_id_of_a_conflicted_attempt_may_be_reused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    program = Path(__file__).parents[2] / "tests" / "programs" / "jobqueue" / "app.cell"
+    program = TESTS / "programs" / "jobqueue" / "app.cell"
     words = ["--nodes", "3", "--seed", "2", "--minutes", "2", "--calls", "150"]
     assert run_command(["simulate", str(program), *words]) == 0, capsys.readouterr().out
 

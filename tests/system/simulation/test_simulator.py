@@ -5,17 +5,16 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
-from toy_replication import Registers, Toy
 
 from somart.core.protocols.conflict_resolution import LwwRegister
 from somart.sim.fault_schedule import KINDS
 from somart.sim.machine import ProcessContext
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
+from tests.support.paths import ROOT
+from tests.system.simulation.toy_replication import Registers, Toy
 
-ROOT = Path(__file__).resolve().parents[2]
 HARSH = tuple(sorted(set(KINDS) - {"wipe", "fulldisk", "join", "depart", "expel"}))
 
 
@@ -95,9 +94,7 @@ def test_equal_seeds_give_equal_runs() -> None:
 
 
 SCRIPT = """
-import sys
-sys.path.insert(0, "tests/simulation")
-from test_simulator import run
+from tests.system.simulation.test_simulator import run
 print([run(seed=seed, nodes=5).digest() for seed in range(2)])
 """
 

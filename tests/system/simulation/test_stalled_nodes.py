@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from programs import program
-from scripted import Stage
 
 from somart.cluster.replication.version_vector import member_of
 from somart.sim.client_operations import OK
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -6,9 +6,9 @@ import inspect
 from types import ModuleType
 
 import pytest
-from simulated_shards import simulate
 
 from somart.postgres.sharded import two_phase
+from tests.system.simulation.simulated_shards import simulate
 
 BUGS = {
     "an unknown outcome is rolled back": ("failure.kind == UNKNOWN", "False"),

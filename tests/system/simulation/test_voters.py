@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 import pytest
-from programs import program
-from scripted import STEP_MS, Stage
 
 from somart.cluster.membership.member_table import REMOVED
 from somart.cluster.quorum_loss_recovery import recovery_rejection_reason
@@ -14,6 +12,8 @@ from somart.cluster.replication.status import raft_status, status_of
 from somart.cluster.replication.version_vector import member_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import ERROR, OK
+from tests.system.simulation.programs import program
+from tests.system.simulation.scripted import STEP_MS, Stage
 
 pytestmark = pytest.mark.slow
 

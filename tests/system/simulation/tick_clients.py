@@ -7,9 +7,6 @@ from itertools import pairwise
 from random import Random
 from typing import Any, NamedTuple
 
-from bundled import Choice
-from strong_clients import StrongClients
-
 from somart.cluster.raft.service import ServiceConfig
 from somart.core.jobs.leader_schedule import CATCH_UP_MS
 from somart.core.jobs.timers import TICK
@@ -19,6 +16,8 @@ from somart.sim.client_operations import UNKNOWN
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import ProcessContext
 from somart.sim.virtual_time import EPOCH_MS
+from tests.system.simulation.bundled import Choice
+from tests.system.simulation.strong_clients import StrongClients
 
 INTERVALS_MS = {"Pulse.beats#log": 3_000, "Pulse.slow#log": 25_000}
 LATE_MS = 2_000

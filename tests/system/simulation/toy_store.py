@@ -7,9 +7,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from sequential_models import SequentialModel
-
 from somart.sim.history_file import FAIL, OK, UNKNOWN, HistoryCall
+from tests.system.simulation.sequential_models import SequentialModel
 
 Operation = tuple[Any, ...]
 

@@ -9,12 +9,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
-from bundled import PER_KEY, Asking, Bundled, Choice, Figures
 from msgspec import msgpack
-from paying_clients import CausalPayments, Payments, StrongPayments
-from settled_keys import SettledKeys
-from strong_clients import Bank, Strong
-from tick_clients import Pulse
 
 from somart.cluster.membership.member_table import JOINING
 from somart.cluster.replication.causal_delivery import Causality
@@ -31,6 +26,11 @@ from somart.sim.failure_minimizer import format_only_option
 from somart.sim.fault_schedule import FORGET_MS, KINDS
 from somart.sim.machine import Machine
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
+from tests.system.simulation.bundled import PER_KEY, Asking, Bundled, Choice, Figures
+from tests.system.simulation.paying_clients import CausalPayments, Payments, StrongPayments
+from tests.system.simulation.settled_keys import SettledKeys
+from tests.system.simulation.strong_clients import Bank, Strong
+from tests.system.simulation.tick_clients import Pulse
 
 MOVES = ("join", "depart", "expel")
 """Faults that change who holds what."""
@@ -483,7 +483,7 @@ def _count(figures: Figures, outcome: SimulationResult) -> None:
 def replay_command(name: str, settings: SimulationSettings) -> str:
     """Return the command that reproduces this run from the repository root."""
     words = [
-        f"python tests/soak/simulate_campaign.py replay {name} --seed {settings.seed}",
+        f"python -m tests.soak.simulate_campaign replay {name} --seed {settings.seed}",
         f"--nodes {settings.nodes} --minutes {settings.minutes:g} --calls {settings.calls}",
         f"--faults {','.join(settings.faults) or 'none'}",
     ]

@@ -5,7 +5,7 @@ API_KEY=soma__6xuvauvnIoaGPxHXZJANmN7zcqfT_v7KlG1Ab5ddb8
 export RELEASED_KEYS="till clerk 9b6e534bef06229444f11deda68cc4e4b0cd7749bbef0d4f4fe1113fa1a0cd84"
 export RELEASED_HOOK="the secret of the webhook" RELEASED_SESSIONS="the secret of the sessions"
 
-free_port() { python3 "$here/../../../ports.py"; }
+free_port() { python3 "$here/../../../support/ports.py"; }
 
 end_all() {
     local one

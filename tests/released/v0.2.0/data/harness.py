@@ -13,10 +13,8 @@ import threading
 import time
 import urllib.error
 import urllib.request
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[3]))
-from ports import free_port
+from tests.support.ports import free_port
 
 SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
 PYTHON = os.path.join(os.path.dirname(SOMA), "python")

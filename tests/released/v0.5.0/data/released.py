@@ -12,7 +12,6 @@ import threading
 import urllib.request
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "v0.4.0" / "data"))
 from harness import SOMA, TMP, Unable, call, main, postgres, serve, soma, spawn, stop, until, write
 
 HERE = Path(__file__).resolve().parent

@@ -14,7 +14,6 @@ import urllib.request
 from pathlib import Path
 from urllib.parse import quote
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "v0.4.0" / "data"))
 from harness import (
     ENV,
     SOMA,

@@ -3,19 +3,19 @@
 Nothing in this package imports `somart` or `somac`.
 """
 
-from .accounts import Accounts
-from .batches import Backfill
-from .causality import Causes
-from .counters import Counters
-from .defaults import Defaults
-from .jobs import Jobs
-from .local_memory import LocalCounters, UnscaledCell
-from .logs import Log
-from .queries import Queue
-from .slots import Slot
-from .state_machines import StateMachine
-from .timers import Timers
-from .typed_slots import Amounts, Members, Seats
+from tests.system.model.features.accounts import Accounts
+from tests.system.model.features.batches import Backfill
+from tests.system.model.features.causality import Causes
+from tests.system.model.features.counters import Counters
+from tests.system.model.features.defaults import Defaults
+from tests.system.model.features.jobs import Jobs
+from tests.system.model.features.local_memory import LocalCounters, UnscaledCell
+from tests.system.model.features.logs import Log
+from tests.system.model.features.queries import Queue
+from tests.system.model.features.slots import Slot
+from tests.system.model.features.state_machines import StateMachine
+from tests.system.model.features.timers import Timers
+from tests.system.model.features.typed_slots import Amounts, Members, Seats
 
 FEATURES = (
     Slot,

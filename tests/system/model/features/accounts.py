@@ -2,7 +2,7 @@
 
 import json
 
-from .base import KEYS, Feature, Rejected, operation
+from tests.system.model.features.base import KEYS, Feature, Rejected, operation
 
 OPENING_BALANCE = 10
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from .base import OVERDUE_MS, Feature, expect, operation
+from tests.system.model.features.base import OVERDUE_MS, Feature, expect, operation
 
 
 @dataclass

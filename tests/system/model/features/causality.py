@@ -1,6 +1,6 @@
 """Writes that name their causes. No reader may see a write without them."""
 
-from .base import Feature, operation
+from tests.system.model.features.base import Feature, operation
 
 
 class Causes(Feature):

@@ -1,6 +1,6 @@
 """Counters, including one hot row that every caller increments."""
 
-from .base import Feature, operation
+from tests.system.model.features.base import Feature, operation
 
 
 class Counters(Feature):

@@ -1,6 +1,6 @@
 """Constants of every type as the defaults of fields and parameters, in spellings of their own."""
 
-from .base import Feature, operation
+from tests.system.model.features.base import Feature, operation
 
 # A type, a constant, and the text of its stored form.
 DEFAULTS = (

@@ -1,6 +1,6 @@
 """Jobs: `later` and `cancel`, of a transactional handler or of an `[outside]` one."""
 
-from .base import OVERDUE_MS, Feature, expect, operation
+from tests.system.model.features.base import OVERDUE_MS, Feature, expect, operation
 
 
 class Jobs(Feature):

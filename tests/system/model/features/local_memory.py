@@ -1,6 +1,6 @@
 """Memory that each node has for itself, which handlers write together with replicated memory."""
 
-from .base import OVERDUE_MS, Feature, expect, operation
+from tests.system.model.features.base import OVERDUE_MS, Feature, expect, operation
 
 
 class LocalCounters(Feature):

@@ -1,6 +1,6 @@
 """A slot that is used as a log."""
 
-from .base import Feature, operation
+from tests.system.model.features.base import Feature, operation
 
 
 class Log(Feature):

@@ -2,7 +2,7 @@
 
 import json
 
-from .base import KEYS, Feature, operation
+from tests.system.model.features.base import KEYS, Feature, operation
 
 
 class Queue(Feature):

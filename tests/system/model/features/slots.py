@@ -1,7 +1,7 @@
 """A slot with a random combination of `ttl`, `capacity`, `evict`, `immutable`, `versioned` and an
 invariant."""
 
-from .base import Feature, Rejected, expect, operation
+from tests.system.model.features.base import Feature, Rejected, expect, operation
 
 VERSIONS = 4
 """The number of previous values that a `versioned` slot retains while the model tests run."""

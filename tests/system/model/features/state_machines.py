@@ -2,7 +2,7 @@
 
 import json
 
-from .base import KEYS, OVERDUE_MS, Feature, Rejected, expect, operation
+from tests.system.model.features.base import KEYS, OVERDUE_MS, Feature, Rejected, expect, operation
 
 STATES = ("idle", "busy", "done")
 

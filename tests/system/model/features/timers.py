@@ -1,6 +1,6 @@
 """`every` blocks with different intervals."""
 
-from .base import OVERDUE_MS, Feature, expect, operation
+from tests.system.model.features.base import OVERDUE_MS, Feature, expect, operation
 
 
 class Timers(Feature):

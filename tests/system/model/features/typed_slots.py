@@ -3,7 +3,7 @@
 from datetime import date, timedelta
 from decimal import Decimal
 
-from .base import Feature, Rejected, operation
+from tests.system.model.features.base import Feature, Rejected, operation
 
 CENT = Decimal("0.01")
 

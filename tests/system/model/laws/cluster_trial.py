@@ -13,16 +13,14 @@ from http.client import HTTPConnection
 from itertools import zip_longest
 from random import Random
 
-from features.base import Mismatch, expect
-from ports import free_port
-
 from somac.cli.compile_pipeline import compile_in_memory
 from somac.frontend.diagnostics import Severity
-
-from .constructs import generate_service
-from .deployment import Deployment, soma
-from .nodes import TIMEOUT_SECONDS, SourceNode
-from .service_program import MAIN_CELL, USERS, Call
+from tests.support.ports import free_port
+from tests.system.model.features.base import Mismatch, expect
+from tests.system.model.laws.constructs import generate_service
+from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.nodes import TIMEOUT_SECONDS, SourceNode
+from tests.system.model.laws.service_program import MAIN_CELL, USERS, Call
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 FORMS = ("top_level", "forgotten", "each_cell")
@@ -159,5 +157,5 @@ class ClusterTrial:
         """Return the program, its calls, and how to repeat the trial."""
         lines = [f"// {path}\n{text}" for path, text in self.program.files().items()]
         lines += [f"{number:>3} {call}" for number, call in enumerate(self.calls)]
-        command = f"python tests/soak/cluster_law_campaign.py 1 {self.seed}"
+        command = f"python -m tests.soak.cluster_law_campaign 1 {self.seed}"
         return "\n".join([*lines, "", mismatch, f"to reproduce: {command}"])

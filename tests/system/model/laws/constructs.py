@@ -7,16 +7,14 @@ from copy import copy
 from dataclasses import replace
 from urllib.parse import urlencode
 
-from features import FEATURES, TYPED_FEATURES
-from features.base import KEYS
-from model_backends import BACKENDS
-from program_generator import PARAMETERS
-
 from somart.core.values import text
 from somart.core.values.form_fields import form_fields
-
-from .service_program import MAIN_CELL, USERS, Call, Field, ServiceProgram
-from .value_types import KEY_TYPES, TYPES, tuple_of
+from tests.system.model.features import FEATURES, TYPED_FEATURES
+from tests.system.model.features.base import KEYS
+from tests.system.model.laws.service_program import MAIN_CELL, USERS, Call, Field, ServiceProgram
+from tests.system.model.laws.value_types import KEY_TYPES, TYPES, tuple_of
+from tests.system.model.model_backends import BACKENDS
+from tests.system.model.program_generator import PARAMETERS
 
 CONSTRUCTS = {}
 """Each construct and the share of programs that have it, by name, in the order of application."""

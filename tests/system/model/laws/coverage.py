@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from itertools import combinations
 
-from .constructs import CONSTRUCTS
-from .transformations import LAWS
-from .value_types import KEY_TYPES, TYPES, tuple_of
+from tests.system.model.laws.constructs import CONSTRUCTS
+from tests.system.model.laws.transformations import LAWS
+from tests.system.model.laws.value_types import KEY_TYPES, TYPES, tuple_of
 
 TRAITS = (
     *(f"type {name}" for name in TYPES),

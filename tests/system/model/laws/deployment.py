@@ -15,19 +15,17 @@ from io import StringIO
 from itertools import count
 from pathlib import Path
 
-from features.base import Mismatch, expect
-from ports import free_port
-from postgres_server import PostgresServer
-
 from somac.check import check
 from somac.cli import run_command
 from somac.cli.compile_pipeline import CompilationUnit, compile_in_memory
 from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.http.auth.api_keys import new_key
-
-from .nodes import PACKAGE, TIMEOUT_SECONDS, PackageNode, SourceNode
-from .service_program import USERS, Call
+from tests.support.ports import free_port
+from tests.support.postgres import PostgresServer
+from tests.system.model.features.base import Mismatch, expect
+from tests.system.model.laws.nodes import PACKAGE, TIMEOUT_SECONDS, PackageNode, SourceNode
+from tests.system.model.laws.service_program import USERS, Call
 
 _API_KEYS = {user: new_key(user, ()) for user in USERS}
 _MANIFEST = '[package]\nname = "generated"\nedition = "2028"\n[auth]\nkeys = "file:{keys}"\n'

@@ -10,8 +10,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 from somac.cli import run_command
-
-from .value_types import DECLARATIONS, TYPES, expression_of
+from tests.system.model.laws.value_types import DECLARATIONS, TYPES, expression_of
 
 ENDINGS = (
     'let outcome = try { _take() }\noutcome?\nlast.set("$", _value())',

@@ -20,8 +20,7 @@ from somac.manifest import Manifest
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
-
-from .value_types import DECLARATIONS, TYPES, expression_of
+from tests.system.model.laws.value_types import DECLARATIONS, TYPES, expression_of
 
 _OF_ROWS = (
     'sort_by(xs, "key")',

@@ -9,9 +9,8 @@ from random import Random
 from typing import NamedTuple
 from urllib.parse import urlencode
 
-from program_generator import indented
-
-from .value_types import DECLARATIONS, KEY_TYPES, TYPES, tuple_of
+from tests.system.model.laws.value_types import DECLARATIONS, KEY_TYPES, TYPES, tuple_of
+from tests.system.model.program_generator import indented
 
 MAIN_CELL = "Shop"
 USERS = ("ann", "bob")

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from itertools import count
 from typing import NamedTuple
 
-from .deployment import soma
-from .service_program import MAIN_CELL, MOVABLE, declared
+from tests.system.model.laws.deployment import soma
+from tests.system.model.laws.service_program import MAIN_CELL, MOVABLE, declared
 
 
 class Law(NamedTuple):

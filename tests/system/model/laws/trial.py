@@ -10,15 +10,13 @@ from functools import cached_property
 from itertools import zip_longest
 from random import Random
 
-from features.base import Mismatch, expect
-from postgres_server import PROGRAMS
-
 from somac.frontend.diagnostics import Severity
-
-from .constructs import DRAWN_IDS, MISTAKES, add_mistake, generate_service
-from .deployment import Deployment
-from .service_program import Call
-from .transformations import LAWS
+from tests.support.postgres import PROGRAMS
+from tests.system.model.features.base import Mismatch, expect
+from tests.system.model.laws.constructs import DRAWN_IDS, MISTAKES, add_mistake, generate_service
+from tests.system.model.laws.deployment import Deployment
+from tests.system.model.laws.service_program import Call
+from tests.system.model.laws.transformations import LAWS
 
 MISTAKE_SHARE = 0.25
 """The share of programs that are also checked with a mistake in them."""
@@ -164,7 +162,7 @@ class LawTrial:
         lines = [f"// {path}\n{text}" for path, text in self._last_program.files().items()]
         lines += [f"{number:>3} {call}" for number, call in enumerate(self.calls)]
         lines += [f"{name} after call {at}" for name, at in self._interruptions(self.laws).items()]
-        command = f"python tests/soak/law_campaign.py 1 {self.seed} --laws {' '.join(self.laws)}"
+        command = f"python -m tests.soak.law_campaign 1 {self.seed} --laws {' '.join(self.laws)}"
         return "\n".join([*lines, "", mismatch, f"to reproduce: {command}"])
 
 

@@ -1,0 +1,1 @@
+"""Tests of the stores, of clusters, and of PostgreSQL and etcd."""

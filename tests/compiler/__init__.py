@@ -1,0 +1,1 @@
+"""Tests of `somac`, from the parser to the command line."""

@@ -1,0 +1,1 @@
+../../v0.2.0/data/harness.py

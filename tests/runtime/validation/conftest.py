@@ -1,6 +1,0 @@
-"""Makes the harnesses that serve programs importable."""
-
-import sys
-from pathlib import Path
-
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("auth", "cluster")]

@@ -1,0 +1,1 @@
+"""Tests of whole programs, through the compiler and the runtime together."""
