@@ -17,10 +17,10 @@ from types import SimpleNamespace
 
 import trio
 
-from somac.cli.compile_cache import load_compiled
+from somac.cli.pipeline.compile_cache import load_compiled
 from somart import App
-from somart.core.http.application import SiteOptions, served_cell
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive

@@ -17,7 +17,7 @@ from urllib.request import urlopen
 from figures import Figure, print_table
 from serving import started
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 
 LOOKS = 8

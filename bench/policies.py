@@ -17,9 +17,9 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import load_manifest
 from somart.core.context.call_context import SYSTEM
-from somart.core.http.application import SiteOptions
 from somart.core.http.auth.credentials import credentials_of
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.application import SiteOptions
 from somart.core.node.lifespan import app_lifespan, storage_of
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site

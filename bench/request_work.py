@@ -20,9 +20,9 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.base.gc_tuning import tuned_gc
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import DEFAULT_LIMITS
-from somart.core.http.request_parser import RequestParser
+from somart.core.http.messages.limits import DEFAULT_LIMITS
+from somart.core.http.messages.request_parser import RequestParser
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 

@@ -77,7 +77,7 @@ def summary(n: int) -> list[int]:
 
 def pure_code() -> list[Figure]:
     """Compare generated code with hand-written Python, using handler-to-handler calls."""
-    from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+    from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
     from somart.core.executor.app import App
 
     unit = read_runnable(str(HERE / "pure.cell"))
@@ -107,7 +107,7 @@ def pure_code() -> list[Figure]:
 
 def compile_times() -> list[Figure]:
     """Measure the compile times of the pricing example."""
-    from somac.cli.check import check_outcome, check_program
+    from somac.cli.source_commands.check import check_outcome, check_program
 
     check_outcome(PRICING, False)  # warm up the imports and the grammar
     warm = median_of(lambda: check_outcome(PRICING, False), ROUNDS)

@@ -35,20 +35,21 @@ from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
-from somac.verify import cluster_model, verify
-from somac.verify.ctl import parse
-from somac.verify.distribution import distribution_block
-from somac.verify.kripke import Kripke
-from somac.verify.model_checker import CtlChecker
-from somac.verify.replica_model import (
+from somac.verify import verify
+from somac.verify.checks.distribution import distribution_block
+from somac.verify.logic.ctl import parse
+from somac.verify.logic.kripke import Kripke
+from somac.verify.logic.model_checker import CtlChecker
+from somac.verify.logic.state_space import explore
+from somac.verify.logic.witness_paths import TraceFinder
+from somac.verify.replicas import cluster_model
+from somac.verify.replicas.replica_model import (
     HistoryObserver,
     LogSystem,
     MergeSystem,
     ModelBounds,
     SafetyMonitor,
 )
-from somac.verify.state_space import explore
-from somac.verify.witness_paths import TraceFinder
 
 ROUNDS = 5
 WIDEST_PEER = 100  # states; the peer's time grows faster than Soma's

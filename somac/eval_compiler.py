@@ -18,24 +18,24 @@ from .check.effects.workflows import foreign_transitions
 from .codegen import generate
 from .frontend import nodes as n
 from .frontend.ast_walk import rewrite, walk
-from .frontend.builtins import EVAL_HANDLER as HANDLER
-from .frontend.builtins import TEST_REQUEST, Effect
-from .frontend.desugar import desugar
+from .frontend.catalogue.builtins import EVAL_HANDLER as HANDLER
+from .frontend.catalogue.builtins import TEST_REQUEST, Effect
+from .frontend.declarations.settings import setting_read
 from .frontend.diagnostics import CompileError, Diagnostic, Severity
-from .frontend.file_links import imports_from
 from .frontend.imports import Imports, module_name
-from .frontend.module_names import with_unique_names
+from .frontend.linking.desugar import desugar
+from .frontend.linking.file_links import imports_from
+from .frontend.linking.module_names import with_unique_names
 from .frontend.parser import parse
 from .frontend.program import LIVE_KINDS, Program, sections, slots_of
-from .frontend.settings import setting_read
-from .frontend.shorthands import without_patterns
 from .frontend.source import Source
+from .frontend.syntax.shorthands import without_patterns
 from .load import type_constant
 from .manifest import Manifest
-from .resolve.bodies import Body, handler_bodies
-from .resolve.call_syntax import calls
-from .resolve.effects import effects_of
-from .resolve.name_resolution import HandlerCall, UnresolvedCall, resolve
+from .resolve.code.bodies import Body, handler_bodies
+from .resolve.code.call_syntax import calls
+from .resolve.code.effects import effects_of
+from .resolve.code.name_resolution import HandlerCall, UnresolvedCall, resolve
 from .workflows import with_workflows_lowered
 
 _FILE = "eval"

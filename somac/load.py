@@ -10,29 +10,29 @@ from pathlib import Path
 from somart.core.base.editions import behaviours_of
 from somart.core.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
 
-from .frontend import limits
 from .frontend import nodes as n
+from .frontend.base import limits
+from .frontend.base.lazy_dataclass import Frozen
 from .frontend.constant_types import ConstantTypes, FieldDefault
-from .frontend.desugar import desugar
+from .frontend.declarations.program_scale import with_program_scale
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.editions import MANIFEST, edition_of
-from .frontend.import_paths import (
+from .frontend.imports import Imports, module_name
+from .frontend.linking.desugar import desugar
+from .frontend.linking.import_paths import (
     ImportFailed,
     Root,
     resolve,
     searched_paths,
     with_file_of_same_name,
 )
-from .frontend.imports import Imports, module_name
-from .frontend.lazy_dataclass import Frozen
-from .frontend.migration_files import with_former_cells, with_migration_files
-from .frontend.module_names import needs_unique_names, with_unique_names
+from .frontend.linking.migration_files import with_former_cells, with_migration_files
+from .frontend.linking.module_names import needs_unique_names, with_unique_names
 from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
-from .frontend.program_scale import with_program_scale
 from .frontend.source import Source, Span
 from .input_files import Digests, digest_of, sources_in
-from .resolve.scenario_helpers import with_scenario_helpers
+from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 
 Parser = Callable[..., ParseResult]

@@ -27,8 +27,8 @@ from somart.core.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.core.base.text_decoding import TextDecodingError, decode_text
 
 from .frontend import editions
+from .frontend.base.lazy_dataclass import Frozen
 from .frontend.diagnostics import Diagnostic, Severity
-from .frontend.lazy_dataclass import Frozen
 from .frontend.source import Source, Span
 
 FILE_NAME = editions.MANIFEST

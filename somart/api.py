@@ -46,8 +46,7 @@ from .core.model.rule_spec import RulePart, RuleRead, RuleSpec
 from .core.model.workflow_spec import StepSpec, WorkflowSpec
 from .core.ops import fail, failed, succeeded
 from .core.std import native
-from .core.txn import preempt, read_ahead
-from .core.txn.async_slot import SharedSlot
+from .core.txn import preempt
 from .core.txn.cell import (
     Cell,
     after,
@@ -58,11 +57,13 @@ from .core.txn.cell import (
     test_block,
     test_property,
 )
-from .core.txn.entity_state_machine import Machine, MachineDecl
+from .core.txn.machines.entity_state_machine import Machine, MachineDecl
+from .core.txn.prefetch import read_ahead
 from .core.txn.program import DeferredCells, ProgramSpec
-from .core.txn.slot import Slot
-from .core.txn.slot_decl import SlotDecl
-from .core.txn.slot_rows import SlotRows
+from .core.txn.slots.async_slot import SharedSlot
+from .core.txn.slots.slot import Slot
+from .core.txn.slots.slot_decl import SlotDecl
+from .core.txn.slots.slot_rows import SlotRows
 from .core.txn.transaction import Mark
 from .core.values import Lambda, Value, Variant
 

@@ -10,9 +10,9 @@ from somart.core.base.editions import LATEST
 from ..check.context import CheckContext
 from ..check.names.ambiguous_names import ambiguous_calls
 from ..check.names.interpolations import literal_interpolations
-from ..codegen.effect_analysis import EffectAnalysis
-from ..codegen.routines import Routine, Routines
-from ..codegen.type_inference import FLOAT, INT, INTS, TypeInference
+from ..codegen.analysis.effect_analysis import EffectAnalysis
+from ..codegen.analysis.type_inference import FLOAT, INT, INTS, TypeInference
+from ..codegen.naming.routines import Routine, Routines
 from ..frontend import nodes as n
 from ..frontend.editions import negates_all
 from ..frontend.program import Program

@@ -13,10 +13,10 @@ from ..check.names.duplicate_declarations import signatures
 from ..check.storage.slot_properties import PropertyTable, property_table
 from ..check.types.declared_types import misspellings
 from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.lexer import ScanResult, Token, scan
-from ..frontend.printer import params_text
+from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections
+from ..frontend.syntax.lexer import ScanResult, Token, scan
+from ..frontend.syntax.printer import params_text
 from ..frontend.text_edits import Edit
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from ..frontend import nodes as n
-from ..frontend.lexer import scan
 from ..frontend.program import Program, sections
+from ..frontend.syntax.lexer import scan
 from ..frontend.text_edits import Edit
-from ..resolve.meaning import migration_digests
-from ..resolve.stored_names import stored_names
+from ..resolve.stored.meaning import migration_digests
+from ..resolve.stored.stored_names import stored_names
 from .fixes import Fix
 
 

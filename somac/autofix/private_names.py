@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from ..check.context import CheckContext
 from ..check.names.visibility import is_private_use, references
 from ..frontend import nodes as n
-from ..frontend.builtins import BUILTINS
+from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.imports import Reference, module_name
-from ..frontend.printer import is_name
+from ..frontend.syntax.printer import is_name
 from ..frontend.text_edits import Edit
-from ..resolve.jobs import job_calls
-from ..resolve.routes import START_HOOKS, is_published, routed_handlers
+from ..resolve.annotations.routes import START_HOOKS, is_published, routed_handlers
+from ..resolve.code.jobs import job_calls
 from .fixes import Fix
 
 _RESERVED = frozenset((*BUILTINS, *START_HOOKS, "request", "ws", "run", "fail"))

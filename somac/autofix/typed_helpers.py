@@ -18,8 +18,8 @@ from ..frontend.text_edits import Edit, apply_edits
 from ..typecheck import infer
 from ..typecheck.conversions import action_for
 from ..typecheck.declarations import Declarations
-from ..typecheck.lossy_calls import LossyCall, lossy_calls
 from ..typecheck.model import Type, affects_results
+from ..typecheck.precision.lossy_calls import LossyCall, lossy_calls
 from .fixes import Fix
 
 _HEAD = re.compile(r"on\s+(\w+)\s*<[^>]*>")

@@ -2,6 +2,18 @@
 
 `soma` and `somac` are the same program. The exit code is 0 for success, 1 for a reported failure
 and 2 for a usage error.
+
+Reading order, from the lowest layer up:
+
+1. `base/`: the terminal, the process, and the files that a command works on.
+2. `pipeline/`: loads and compiles a program, through the caches.
+3. `source_commands/`: the commands for writing a program, such as `new`, `check` and `fix`.
+4. `build_commands/`: `soma build`, `soma deploy` and `soma openapi`.
+5. `verify_commands/`: `soma verify` and `soma simulate`.
+6. `run_commands/`: the commands that run a program, such as `run`, `test` and `serve`.
+7. `data_commands/`: `soma migrate`, `soma export` and `soma import`.
+8. `service_commands/`: the commands for a running service, such as `top` and `reshard`.
+9. `commands` and `trace_replay`: the declarations of the commands, and what emitted tests import.
 """
 
 from __future__ import annotations
@@ -17,7 +29,7 @@ def main() -> None:
     """Run the console script and exit the process."""
     from somart.operator_commands.terminal import prepare_streams
 
-    from .process_setup import CliUsageError, exit_process, explain_failure
+    from .base.process_setup import CliUsageError, exit_process, explain_failure
 
     gc.set_threshold(_GC_ALLOCATIONS)
     prepare_streams()
@@ -39,32 +51,32 @@ def run_command(argv: list[str]) -> int:
     a small program: `fmt`, and `check`, `test`, `verify` and `run` without options. So does
     `serve`, which parses the same options as a built node.
     """
-    from .source_discovery import program_path, program_paths, split_words
+    from .base.source_discovery import program_path, program_paths, split_words
 
     plain = not any(arg.startswith("-") for arg in argv)
     if plain and len(argv) >= 2 and argv[0] == "run":
-        from .run import run_program
+        from .run_commands.run import run_program
 
         return run_program(*split_words(argv[1:]))
     if argv[:1] == ["check"] and len(argv) == 2 and plain:
-        from .check import check_program
+        from .source_commands.check import check_program
 
         return check_program(program_path(argv[1]))
     if argv[:1] == ["test"] and len(argv) == 2 and plain:
-        from .run import CellTestOptions, test_program
+        from .run_commands.run import CellTestOptions, test_program
 
         return test_program(CellTestOptions(program_path(argv[1])))
     if plain and len(argv) >= 2 and argv[0] == "verify":
-        from .verify import Wanted, verify_files
+        from .verify_commands.verify import Wanted, verify_files
 
         return verify_files(program_paths(argv[1:]), Wanted())
     if argv[:1] == ["fmt"] and all(arg in ("--check", "-") or arg[:1] != "-" for arg in argv):
-        from .fmt import format_paths
+        from .source_commands.fmt import format_paths
 
         return format_paths([a for a in argv[1:] if a != "--check"] or ["."], "--check" in argv)
     if argv[:1] == ["serve"] and "--" not in argv:
-        from .process_setup import exit_code
-        from .serve import serve
+        from .base.process_setup import exit_code
+        from .run_commands.serve import serve
 
         try:
             return serve(argv[1:])

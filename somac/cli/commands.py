@@ -14,6 +14,14 @@ from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.parameters import database_instead, stated_user
 
 from .. import __version__
+from .base.process_setup import exit_code
+from .base.source_discovery import (
+    entry_of,
+    program_path,
+    program_paths,
+    split_words,
+    unchecked_entry,
+)
 from .help_groups import GroupedCommands
 from .operator_commands import add_operator_commands
 from .options import (
@@ -34,7 +42,6 @@ from .options import (
     has_bus_options,
     usage_errors,
 )
-from .process_setup import exit_code
 from .shell_completion import (
     ServeCommand,
     cell_files,
@@ -42,7 +49,6 @@ from .shell_completion import (
     handlers,
     starter_names,
 )
-from .source_discovery import entry_of, program_path, program_paths, split_words, unchecked_entry
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
@@ -126,7 +132,7 @@ def run(
     jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
     """Call a handler and print its result."""
-    from .run import Database, run_program
+    from .run_commands.run import Database, run_program
 
     if database and fresh:
         raise typer.BadParameter("cannot be used with --database", param_hint="--fresh")
@@ -151,7 +157,7 @@ def replay(
     ] = None,
 ) -> None:
     """Replay recorded calls on empty memory and compare the results."""
-    from .replay import replay_log
+    from .run_commands.replay import replay_log
 
     _done(replay_log(program_path(file), log, at))
 
@@ -163,7 +169,7 @@ def check(
     strict: Annotated[bool, typer.Option("--strict", help="Fail on warnings too.")] = False,
 ) -> None:
     """Check a program and report all errors and warnings."""
-    from .check import check_program
+    from .source_commands.check import check_program
 
     path = unchecked_entry() if json and file is None else program_path(file)
     _done(check_program(path, json, strict))
@@ -181,7 +187,7 @@ def fix(
     ] = False,
 ) -> None:
     """Apply automatic fixes, and upgrade to the latest edition."""
-    from .fix import fix_program
+    from .source_commands.fix import fix_program
 
     _done(fix_program(program_path(file), json, accept_changes))
 
@@ -203,7 +209,7 @@ def fmt(
     ] = False,
 ) -> None:
     """Format source files."""
-    from .fmt import format_paths
+    from .source_commands.fmt import format_paths
 
     _done(format_paths(paths or ["."], check))
 
@@ -211,7 +217,7 @@ def fmt(
 @app.command()
 def lint(file: File = None, json: Json = False) -> None:
     """Report style problems and likely mistakes."""
-    from .lint import lint_program
+    from .source_commands.lint import lint_program
 
     _done(lint_program(program_path(file), json))
 
@@ -245,7 +251,7 @@ def verify(
     ] = None,
 ) -> None:
     """Verify properties, or find counterexamples."""
-    from .verify import Wanted, verify_files
+    from .verify_commands.verify import Wanted, verify_files
 
     options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)
     options = options._replace(
@@ -274,7 +280,7 @@ def test(
     ] = False,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
-    from .run import CellTestOptions, test_program, watch_tests
+    from .run_commands.run import CellTestOptions, test_program, watch_tests
 
     tests = CellTestOptions(program_path(file), seed, only, junit)
     _done(watch_tests(tests) if watch else test_program(tests))
@@ -287,7 +293,7 @@ def test(
 )
 def serve(context: typer.Context) -> None:
     """Serve a program over HTTP (serve FILE --help lists the options)."""
-    from .serve import serve as start
+    from .run_commands.serve import serve as start
 
     _done(start(context.args))
 
@@ -312,7 +318,7 @@ def simulate(
     ] = None,
 ) -> None:
     """Run a program on a simulated cluster with injected faults."""
-    from .simulate import Wanted, simulate_program
+    from .verify_commands.simulate import Wanted, simulate_program
 
     program = program_path(file)
     wanted = Wanted(program, nodes, seed, seeds, minutes, faults, calls, only, trace, history)
@@ -346,7 +352,7 @@ def build(
 ) -> None:
     """Compile a program to an installable Python package."""
     from ..codegen.runtime_vendoring import BACKENDS
-    from .build import build_package
+    from .build_commands.build import build_package
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("must be 'vendored' or 'shared'", param_hint="--runtime")
@@ -384,7 +390,7 @@ def deploy(
     ] = False,
 ) -> None:
     """Generate files for Docker, Kubernetes or systemd."""
-    from .deploy import deploy
+    from .build_commands.deploy import deploy
 
     _done(deploy(kind, program_path(file), out, force, postgres, extras))
 
@@ -392,7 +398,7 @@ def deploy(
 @app.command()
 def parse(files: Files = None) -> None:
     """Check the syntax of each file."""
-    from .check import parse_files
+    from .source_commands.check import parse_files
 
     _done(parse_files(program_paths(files)))
 
@@ -400,7 +406,7 @@ def parse(files: Files = None) -> None:
 @app.command()
 def ast(file: File = None) -> None:
     """Print the syntax tree."""
-    from .inspect_commands import show_tree
+    from .source_commands.inspect_commands import show_tree
 
     _done(show_tree(program_path(file)))
 
@@ -408,7 +414,7 @@ def ast(file: File = None) -> None:
 @app.command()
 def tokens(file: File = None) -> None:
     """Print the tokens."""
-    from .inspect_commands import show_tokens
+    from .source_commands.inspect_commands import show_tokens
 
     _done(show_tokens(program_path(file)))
 
@@ -416,7 +422,7 @@ def tokens(file: File = None) -> None:
 @app.command()
 def describe(file: File = None) -> None:
     """Print cells, handlers, slots and state machines as JSON."""
-    from .inspect_commands import show_description
+    from .source_commands.inspect_commands import show_description
 
     _done(show_description(program_path(file)))
 
@@ -424,7 +430,7 @@ def describe(file: File = None) -> None:
 @app.command()
 def props() -> None:
     """List the memory properties and their rules."""
-    from .inspect_commands import show_properties
+    from .source_commands.inspect_commands import show_properties
 
     _done(show_properties())
 
@@ -441,7 +447,7 @@ def explain(
     as_json: Annotated[bool, typer.Option("--json", help="Print the plans as JSON.")] = False,
 ) -> None:
     """Explain a diagnostic, a builtin, or a query plan."""
-    from .inspect_commands import explain_code
+    from .source_commands.inspect_commands import explain_code
 
     _done(explain_code(code, as_json))
 
@@ -449,7 +455,7 @@ def explain(
 @app.command()
 def language() -> None:
     """Print the language on one page, as Markdown."""
-    from .doc import print_language
+    from .source_commands.doc import print_language
 
     _done(print_language())
 
@@ -457,7 +463,7 @@ def language() -> None:
 @app.command()
 def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
     """Create soma.toml and main.cell."""
-    from .new import init_project
+    from .source_commands.new import init_project
 
     _done(init_project(name))
 
@@ -497,7 +503,7 @@ def new(
     ] = None,
 ) -> None:
     """Create a project from a template, or from an existing database."""
-    from .new import new_project
+    from .source_commands.new import new_project
 
     if source and template != "service":
         raise typer.BadParameter("it cannot be combined with --from", param_hint="--template")
@@ -514,7 +520,7 @@ def new(
 @app.command()
 def repl() -> None:
     """Start an interactive session (:help lists its commands)."""
-    from .repl import repl as start
+    from .run_commands.repl import repl as start
 
     _done(start())
 
@@ -527,7 +533,7 @@ def doc(
     ] = Path("site"),
 ) -> None:
     """Generate HTML documentation for a program."""
-    from .doc import document_program
+    from .source_commands.doc import document_program
 
     _done(document_program(program_path(file), out))
 
@@ -541,7 +547,7 @@ def openapi(
     ] = None,
 ) -> None:
     """Write the OpenAPI document of a program."""
-    from .openapi import write_openapi
+    from .build_commands.openapi import write_openapi
 
     _done(write_openapi(program_path(file), out))
 
@@ -557,7 +563,7 @@ def lsp() -> None:
 @app.command()
 def top(address: HttpAddress, json: Json = False) -> None:
     """Monitor a node: calls, errors and stuck entities."""
-    from .top_and_show import top
+    from .service_commands.top_and_show import top
 
     _done(top(address, json))
 
@@ -569,7 +575,7 @@ def show(
     json: Json = False,
 ) -> None:
     """Show an entity's state, history and valid transitions."""
-    from .top_and_show import show
+    from .service_commands.top_and_show import show
 
     _done(show(address, entity, json))
 
@@ -581,7 +587,7 @@ bus = _group("bus", "Inspect the bus of a running node.")
 @connects_to_node
 def bus_tail(endpoint: NodeEndpoint, json: Json = False) -> None:
     """Print the messages that a node sends and receives."""
-    from .bus_tail import tail_bus
+    from .service_commands.bus_tail import tail_bus
 
     _done(tail_bus(endpoint, json))
 
@@ -605,7 +611,7 @@ def auth_new(
     ] = None,
 ) -> None:
     """Create an API key and print it once."""
-    from .api_keys import new_key
+    from .service_commands.api_keys import new_key
 
     _done(new_key(user, role or [], keys, claims))
 
@@ -663,7 +669,7 @@ def export(
     ] = "",
 ) -> None:
     """Write a snapshot to SQLite, PostgreSQL, JSON Lines or CSV."""
-    from .export import ExportOptions, export_data, output_of
+    from .data_commands.export import ExportOptions, export_data, output_of
 
     if source is not None and source.startswith("postgres") and "://" in source:
         database, source = [source], None  # an error about the address would show the password
@@ -740,7 +746,7 @@ def import_data(
     In place of HOST:PORT, name the directory of a project that is not running.
     """
     from ..data.import_options import ImportOptions
-    from .import_data import project_of, run_import
+    from .data_commands.import_data import project_of, run_import
 
     csv = {"separator": separator, "encoding": encoding, "decimal": decimal, "skip": skip}
     reading = source, form, query, header, csv, timezone
@@ -768,7 +774,7 @@ def purge(
     ] = True,
 ) -> None:
     """Erase deleted data from all nodes, and release its space."""
-    from .purge import purge_cluster
+    from .service_commands.purge import purge_cluster
 
     _done(purge_cluster(endpoint, vacuum))
 
@@ -790,7 +796,7 @@ def reshard(
     """Add or drain a database of a sharded service while it runs."""
     from somart.core.node.options import database_of
 
-    from .reshard import reshard
+    from .service_commands.reshard import reshard
 
     try:
         url, added = database_of(database), add and database_of(add)
@@ -852,8 +858,8 @@ def migrate(
     ] = False,
 ) -> None:
     """Write a schema migration, or check one against stored data."""
-    from .migrate import Form, check_migration
-    from .process_setup import with_deep_stack
+    from .base.process_setup import with_deep_stack
+    from .data_commands.migrate import Form, check_migration
 
     checks = check or draft or require_rolling or rollback
     if (write and (checks or json)) or (not write and (replace or convert or backfill)):
@@ -862,7 +868,7 @@ def migrate(
         )
     program = program_path(None) if new is None else new
     if write:
-        from .migrate_write import write_migrations
+        from .data_commands.migrate_write import write_migrations
 
         if old is not None and Path(old).resolve() == Path(program).resolve():
             raise typer.BadParameter("OLD is the new program itself: omit it, or pass HEAD")
@@ -874,7 +880,7 @@ def migrate(
     form: Form = "json" if json else "draft" if draft else "text"
     if old is None and checks and not (draft or rollback):
         from ..data.schema_file import schema_path
-        from .migrate_project import check_project
+        from .data_commands.migrate_project import check_project
 
         if schema_path(program).exists():
             _done(with_deep_stack(lambda: check_project(program, form, require_rolling)))
@@ -885,8 +891,8 @@ def migrate(
 
 def _note_unmerged(old: str | None, source: object, program: str) -> bool:
     """Say so if OLD is a revision of another branch, whose additions look like removals here."""
-    from .git_revision import has_unmerged_commits
-    from .terminal import print_stderr
+    from .base.terminal import print_stderr
+    from .data_commands.git_revision import has_unmerged_commits
 
     is_checked_out = isinstance(source, Path) and source != Path(old or "")
     if old and is_checked_out and has_unmerged_commits(old, program):
@@ -899,7 +905,7 @@ def _previous_version(
     old: str | None, program: str, connect: Connect
 ) -> AbstractContextManager[Path | NodeEndpoint | DatabaseUrl]:
     """Return the OLD of `soma migrate`. A file takes precedence over a git revision."""
-    from .git_revision import checked_out, is_revision
+    from .data_commands.git_revision import checked_out, is_revision
 
     if old is None:
         if not is_revision("HEAD", program):

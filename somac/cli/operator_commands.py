@@ -53,6 +53,6 @@ def _in_signature(parameter: Parameter) -> inspect.Parameter:
 
 
 def _has_open_bracket(text: str) -> bool:
-    from .repl import has_open_bracket  # lazy: it imports the compiler
+    from .run_commands.repl import has_open_bracket  # lazy: it imports the compiler
 
     return has_open_bracket(text)

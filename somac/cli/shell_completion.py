@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from typer.core import TyperCommand
 
-from .source_discovery import MANIFEST, SUFFIX
+from .base.source_discovery import MANIFEST, SUFFIX
 
 
 def cell_files(incomplete: str) -> list[str]:
@@ -34,7 +34,7 @@ class ServeCommand(TyperCommand):
     """Completion for `soma serve`, whose options come from the node's parser, not from Typer."""
 
     def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
-        from .serve import serve_parser
+        from .run_commands.serve import serve_parser
 
         options = re.findall(r"(?<=[ ,] )--[a-z][\w-]*", serve_parser().format_help())
         named = sorted({option for option in options if option.startswith(incomplete)})
@@ -79,7 +79,7 @@ def _handlers(path: str, incomplete: str) -> list[str]:
 
 def starter_names(incomplete: str) -> list[str]:
     """Complete the value of `soma new --template`."""
-    from .new import starters
+    from .source_commands.new import starters
 
     return [name for name in starters() if name.startswith(incomplete)]
 

@@ -12,13 +12,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .build import build_package
-from .compile_pipeline import compile_for_models, read_runnable
+from .build_commands.build import build_package
+from .pipeline.compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
     from somart.core.executor.app import App
     from somart.core.txn.cell import Cell
-    from somart.core.txn.entity_state_machine import Machine
+    from somart.core.txn.machines.entity_state_machine import Machine
     from somart.core.txn.program import ProgramSpec
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter

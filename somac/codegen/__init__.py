@@ -1,12 +1,24 @@
-"""Code generation: lowers a checked program to Python."""
+"""Code generation: lowers a checked program to Python.
+
+Reading order, from the lowest layer up:
+
+1. `legacy/`: analyses that only older editions need.
+2. `naming/`: the routines of a program, and the Python name of everything.
+3. `analysis/`: what is known of a routine before it is lowered.
+4. `python/`: writes Python: lines, expressions, literals, annotations and source maps.
+5. `descriptions/`: describes parameters, responses, policies and storage to the runtime.
+6. `lowering/`: lowers statements and expressions.
+7. `cells/`: builds the classes and modules of a cell.
+8. `generate` and `package`: whole programs, in memory or as a package.
+"""
 
 from __future__ import annotations
 
-from .cell_modules import GeneratedModule
-from .effect_analysis import may_change
+from .analysis.effect_analysis import may_change
+from .analysis.straight_line import straight_line_code
+from .cells.cell_modules import GeneratedModule
 from .generate import GeneratedProgram, generate
 from .in_memory import load_in_memory, modules_of
-from .straight_line import straight_line_code
 
 __all__ = [
     "GeneratedModule",

@@ -7,15 +7,20 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..verify.handler_graph import EffectiveMachine
-from ..verify.report import PropertyVerdict, VerifyReport
-from ..verify.trace_arguments import CandidateCall, EntityPlaceholder, candidate_call, python
-from ..verify.trace_steps import TraceStep
-from .templates import render
+from ..verify.machines.handler_graph import EffectiveMachine
+from ..verify.machines.trace_arguments import (
+    CandidateCall,
+    EntityPlaceholder,
+    candidate_call,
+    python,
+)
+from ..verify.machines.trace_steps import TraceStep
+from ..verify.results.report import PropertyVerdict, VerifyReport
+from .python.templates import render
 
 if TYPE_CHECKING:
     # These import the runtime, which most reports do not need.
-    from ..verify.replica_counterexamples import ReplicaCounterexample
+    from ..verify.replicas.replica_counterexamples import ReplicaCounterexample
 
 MARK = "Written by `soma verify --emit-tests`"
 NAME_CHARACTERS = 80  # limit for a file name; some file systems allow only 255 bytes
@@ -104,7 +109,7 @@ def _replica_test_source(
     source: str, machine: str, name: str, counterexample: ReplicaCounterexample
 ) -> str:
     """Return a test that replays the replicas' trace, or a skipped test if that is impossible."""
-    from ..verify.replica_counterexamples import events, prefix_steps
+    from ..verify.replicas.replica_counterexamples import events, prefix_steps
 
     rendered = partial(_render, "replicas", source, machine, name, counterexample=counterexample)
     try:

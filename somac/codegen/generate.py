@@ -6,34 +6,39 @@ from collections.abc import Callable
 from functools import partial
 
 from ..check.http.exposure import exposure_diagnostics
-from ..frontend.cell_guards import HEADER, MAIN
-from ..frontend.file_links import links_of
-from ..frontend.identity_handlers import AUTHENTICATE, FIRST_LOGIN, LOGIN, identity_handlers
-from ..frontend.lazy_dataclass import Frozen
+from ..frontend.base.lazy_dataclass import Frozen
+from ..frontend.declarations.cell_guards import HEADER, MAIN
+from ..frontend.declarations.identity_handlers import (
+    AUTHENTICATE,
+    FIRST_LOGIN,
+    LOGIN,
+    identity_handlers,
+)
+from ..frontend.linking.file_links import links_of
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
-from ..resolve.access_control import credential_source
-from ..resolve.claims import claims_record
-from ..resolve.effects import has_external_calls
-from ..resolve.error_messages import searched_messages
-from ..resolve.event_offers import restricting_offers, socket_events
-from ..resolve.request_uses import reads_request_url
-from ..resolve.type_facts import declared_types
-from .api_comments import api_comments
-from .cell_modules import CellModules, GeneratedModule, file_name
-from .effect_analysis import EffectAnalysis
+from ..resolve.annotations.access_control import credential_source
+from ..resolve.annotations.claims import claims_record
+from ..resolve.code.effects import has_external_calls
+from ..resolve.stored.type_facts import declared_types
+from ..resolve.web.error_messages import searched_messages
+from ..resolve.web.event_offers import restricting_offers, socket_events
+from ..resolve.web.request_uses import reads_request_url
+from .analysis.effect_analysis import EffectAnalysis
+from .analysis.reserved_keys import slots_with_any_key, slots_without_reserved_keys
+from .analysis.straight_line import StraightLineCode
+from .analysis.type_inference import TypeInference
+from .cells.cell_modules import CellModules, GeneratedModule, file_name
+from .descriptions.api_comments import api_comments
+from .descriptions.parameter_facts import setting_facts
+from .descriptions.response_types import ResponseAnalysis
+from .descriptions.storage_facts import storage_facts
 from .lowering import ModuleContext
-from .parameter_facts import setting_facts
-from .parameters import ParameterWriter
-from .python_types import MODULE, is_plain_type
-from .reserved_keys import slots_with_any_key, slots_without_reserved_keys
-from .response_types import ResponseAnalysis
-from .routines import Routines
-from .storage_facts import storage_facts
-from .straight_line import StraightLineCode
-from .templates import render
-from .type_inference import TypeInference
+from .naming.routines import Routines
+from .python.parameters import ParameterWriter
+from .python.python_types import MODULE, is_plain_type
+from .python.templates import render
 
 
 class GeneratedProgram(Frozen):

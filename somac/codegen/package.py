@@ -20,8 +20,8 @@ from somart.core.base.build_certificate import CERTIFICATE, seal_certificate
 from somart.core.model.program_spec import FRONTEND_FOLDER
 
 from .. import __version__
+from .python.templates import render, template_folder
 from .runtime_vendoring import VENDORED_NAME, runtime_files, vendor_runtime
-from .templates import render, template_folder
 
 LINE_LENGTH = 100
 STATIC = "static"  # the package's directory of static files

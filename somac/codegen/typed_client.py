@@ -15,14 +15,13 @@ from somart.core.values.json_codec import to_json
 from somart.core.values.scalars import SPELLINGS
 
 from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.decimals import has_decimals
-from ..frontend.form_records import form_record
-from ..frontend.printer import params_text, type_text
+from ..frontend.expansion.builtin_types import formatted_types
+from ..frontend.expansion.decimals import has_decimals
+from ..frontend.expansion.form_records import form_record
 from ..frontend.program import Program, handlers_of
-from ..resolve.access_control import SIGNED, key_header, names_of
-from ..resolve.constant_values import param_default
-from ..resolve.routes import (
+from ..frontend.syntax.printer import params_text, type_text
+from ..resolve.annotations.access_control import SIGNED, key_header, names_of
+from ..resolve.annotations.routes import (
     EMBED,
     START_HOOKS,
     cells_with_handlers,
@@ -30,18 +29,19 @@ from ..resolve.routes import (
     routed_cells,
     status_of,
 )
-from ..resolve.wire_options import (
+from ..resolve.annotations.wire_options import (
     declared_source,
     fits_query,
     is_file,
     parameter_sources,
     wire_options,
 )
-from .literals import literal
-from .name_mangling import NameAllocator, attribute_name, class_name, python_name
-from .response_types import ResponseAnalysis
-from .routines import Routines
-from .templates import render
+from ..resolve.stored.constant_values import param_default
+from .descriptions.response_types import ResponseAnalysis
+from .naming.name_mangling import NameAllocator, attribute_name, class_name, python_name
+from .naming.routines import Routines
+from .python.literals import literal
+from .python.templates import render
 
 _CLASSES = {name: scalar.python_type for name, scalar in SPELLINGS.items()}
 _PLAIN = {name: cls.__name__ for name, cls in _CLASSES.items() if cls.__module__ == "builtins"}

@@ -16,8 +16,8 @@ from itertools import count
 
 from somart.core.model.stored_types import StoredField, StoredRecord, TypeName
 
-from ..frontend.migration_files import HOLE
-from ..frontend.printer import is_name, quoted
+from ..frontend.linking.migration_files import HOLE
+from ..frontend.syntax.printer import is_name, quoted
 from .field_changes import is_reshaped
 from .type_source import TypeSource, string_literal
 

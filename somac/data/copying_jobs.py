@@ -10,14 +10,14 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program, handlers_of, stored_name
-from ..resolve.backfills import backfill_bodies, backfills_of
-from ..resolve.bodies import Body, handler_body
-from ..resolve.call_syntax import literal_string
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.stored_names import stored_names
+from ..resolve.code.bodies import Body, handler_body
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.callgraph import call_graph
+from ..resolve.code.effects import effects_of
+from ..resolve.stored.backfills import backfill_bodies, backfills_of
+from ..resolve.stored.stored_names import stored_names
 
 _LOOKUPS = ("get", "has", "len")
 

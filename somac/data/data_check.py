@@ -43,7 +43,7 @@ from somart.core.schema.survey import Finding, Survey
 from somart.core.schema.type_changes import DEFAULTS, ORPHANS
 from somart.core.schema.validation import suspect_stored_rows
 from somart.core.storage.hints import pages, yield_to_requests
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 
 from .conversion_findings import hold_findings
 from .deploy_plan import Deployed

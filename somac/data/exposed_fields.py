@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from ..frontend.program import Program
 from ..resolve import resolve
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import calls
 from ..typecheck import infer
 from ..typecheck.model import Type, is_specific
 

@@ -9,11 +9,11 @@ from somart.core.model.stored_types import StoredRecord, StoredTypes, TypeName, 
 
 from ..check.storage.snapshots import Parameters, parameters_of, result_of
 from ..frontend import nodes as n
-from ..frontend.migration_files import as_written
-from ..frontend.migrations import signature_name, steps_of
+from ..frontend.declarations.migrations import signature_name, steps_of
+from ..frontend.linking.migration_files import as_written
 from ..frontend.program import Program, handlers_of
-from ..resolve.runtime_types import runtime_type
-from ..resolve.stored_forms import stored_types
+from ..resolve.stored.runtime_types import runtime_type
+from ..resolve.stored.stored_forms import stored_types
 
 
 class Member(NamedTuple):

@@ -10,7 +10,7 @@ from typing import Any
 
 from somart.core.errors import SomaError
 from somart.core.model.stored_types import parse_type
-from somart.core.std.csv_typed_rows import folded_name
+from somart.core.std.csv.csv_typed_rows import folded_name
 from somart.core.storage.value_codec import decode
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
@@ -22,7 +22,7 @@ from somart.core.values.string_format import excerpt
 from somart.data_commands.row_import import Target, ids_in
 from somart.data_commands.staged_changes import Write
 
-from ..frontend.slot_operations import LIST_SLOT, slot_kind
+from ..frontend.catalogue.slot_operations import LIST_SLOT, slot_kind
 from .column_readers import ColumnReaders
 from .import_options import ImportOptions
 from .import_sources import SourceTable

@@ -16,11 +16,11 @@ import apsw
 from somart.core.base import limits
 from somart.core.base.text_decoding import TextDecodingError, detect_encoding
 from somart.core.errors import SomaError
-from somart.core.std.csv_format import csv_options
-from somart.core.std.csv_reader import DECLARED_SEPARATOR, CSVOptions, decode_csv
-from somart.core.std.csv_records import CSVError, Record, detect_separator, records
-from somart.core.std.csv_writer import unescape_formula
-from somart.core.std.strings import WHITE_SPACE
+from somart.core.std.csv.csv_format import csv_options
+from somart.core.std.csv.csv_reader import DECLARED_SEPARATOR, CSVOptions, decode_csv
+from somart.core.std.csv.csv_records import CSVError, Record, detect_separator, records
+from somart.core.std.csv.csv_writer import unescape_formula
+from somart.core.std.texts.strings import WHITE_SPACE
 
 from .import_options import ImportOptions
 from .sql.catalog import Table
@@ -217,7 +217,7 @@ def _postgres_rows(options: ImportOptions) -> Iterator[SourceRow]:
 
     require_driver()
     from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.store.connection import connect
+    from somart.postgres.store.connections.connection import connect
 
     if not options.into:
         raise SomaError("--query needs --into SLOT")

@@ -11,7 +11,7 @@ from somart.core.model.stored_types import parse_type
 from somart.core.validation.codecs import Codecs
 from somart.data_commands.row_import import Target
 
-from ..frontend.lexer import HARD_KEYWORDS
+from ..frontend.syntax.lexer import HARD_KEYWORDS
 from .field_changes import current_field
 from .import_mapping import find_target, is_export_name
 from .import_options import ImportOptions

@@ -10,7 +10,7 @@ from somart.core.model.stored_types import StoredTypes, TypeName
 
 from ..check.storage.snapshots import Parameters
 from ..formatter import format_text
-from ..frontend.migration_files import HOLE
+from ..frontend.linking.migration_files import HOLE
 from .conversion_source import Added, ConversionSource, may_come_from, todo
 from .type_source import TypeSource
 

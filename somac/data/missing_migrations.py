@@ -25,13 +25,13 @@ from ..check.storage.snapshots import (
     result_of,
 )
 from ..frontend import nodes as n
-from ..frontend.migration_files import as_written
-from ..frontend.migrations import signature_name
+from ..frontend.declarations.migrations import signature_name
+from ..frontend.linking.migration_files import as_written
 from ..frontend.program import Program, handlers_of, sections, slots_of, stored_name
 from ..frontend.source import Source
-from ..resolve.runtime_types import runtime_type
-from ..resolve.stored_forms import stored_types
-from ..resolve.stored_names import stored_names
+from ..resolve.stored.runtime_types import runtime_type
+from ..resolve.stored.stored_forms import stored_types
+from ..resolve.stored.stored_names import stored_names
 from .backfill_drafts import BackfillDrafts
 from .field_changes import FieldChanges, Member
 from .migration_file import MigrationFile

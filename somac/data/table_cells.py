@@ -15,10 +15,10 @@ from typing import Any
 from uuid import UUID
 
 from somart.core.model.stored_types import RECORD_MARK
-from somart.core.std.csv_typed_rows import cell_value
-from somart.core.std.csv_writer import unescape_formula
-from somart.core.std.strings import WHITE_SPACE
-from somart.core.std.time_parser import read_time_with_format
+from somart.core.std.csv.csv_typed_rows import cell_value
+from somart.core.std.csv.csv_writer import unescape_formula
+from somart.core.std.texts.strings import WHITE_SPACE
+from somart.core.std.times.time_parser import read_time_with_format
 from somart.core.storage.value_codec import encode
 from somart.core.validation import declared_types as t
 from somart.core.validation.mismatch import TypeMismatch, mismatch

@@ -18,7 +18,7 @@ from somart.core.model.stored_types import (
 from somart.core.storage.default_codec import decode_default
 from somart.core.values import Value, Variant
 
-from ..frontend.printer import number_text, quoted
+from ..frontend.syntax.printer import number_text, quoted
 
 
 def string_literal(text: str, special: str = "{}") -> str:

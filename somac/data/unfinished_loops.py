@@ -13,9 +13,9 @@ from somart.core.executor.timer_tables import runs_table, timer_tables
 from somart.core.jobs.resumable_runs import stored_runs
 from somart.core.schema.model import Schema
 from somart.core.storage.hints import pages
-from somart.core.txn.job_outbox import decode_job
-from somart.core.txn.job_runs import JobRun
-from somart.core.txn.job_status import STATUSES
+from somart.core.txn.outbox.job_outbox import decode_job
+from somart.core.txn.outbox.job_runs import JobRun
+from somart.core.txn.outbox.job_status import STATUSES
 from somart.core.values.each_steps import loops_of
 
 from .background_findings import FINISH_FIRST, loop_obstacle

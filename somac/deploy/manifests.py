@@ -11,7 +11,7 @@ from pathlib import Path
 from somart.core.node.options import MAX_PORT
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET
 
-from ..codegen.templates import render
+from ..codegen.python.templates import render
 from .settings import PRE_STOP_SECONDS, READY_SECONDS, DeploymentSpec
 
 DOCKER, COMPOSE, KUBERNETES, SYSTEMD = "docker", "compose", "kubernetes", "systemd"

@@ -16,10 +16,15 @@ from ..check.contracts.memory_budget import size_in_bytes
 from ..check.storage.slot_properties import implied_properties, property_table
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
+from ..frontend.declarations.settings import setting_text
 from ..frontend.program import Program, handlers_of, sections
-from ..frontend.settings import setting_text
 from ..manifest import Manifest
-from ..resolve.scale_settings import is_shared, is_shared_slot, program_entries, scale_of
+from ..resolve.annotations.scale_settings import (
+    is_shared,
+    is_shared_slot,
+    program_entries,
+    scale_of,
+)
 
 PRE_STOP_SECONDS = 5
 """How long a pod serves before it gets SIGTERM. Kubernetes counts this towards the grace period."""

@@ -11,7 +11,7 @@ from pygments.lexers import get_lexer_by_name
 from pygments.token import Comment, Keyword, Name, Number, String, Text
 from pygments.util import ClassNotFound
 
-from ..frontend.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS
+from ..frontend.syntax.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS
 
 _SOFT_KEYWORDS = (
     *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),

@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterator, Sequence
 
 from ..frontend import nodes as n
-from ..frontend.comments import comment_above
-from ..frontend.migration_files import without_migration_files
-from ..frontend.printer import expr_text, signature_text, type_text
+from ..frontend.declarations.program_scale import top_level_scales
+from ..frontend.declarations.settings import setting_text
+from ..frontend.linking.migration_files import without_migration_files
 from ..frontend.program import LoweredWorkflow, Program, handlers_of, sections, slots_of
-from ..frontend.program_scale import top_level_scales
-from ..frontend.settings import setting_text
-from ..resolve.effects import describe_effects
-from ..resolve.routes import unrouted_handlers
+from ..frontend.syntax.comments import comment_above
+from ..frontend.syntax.printer import expr_text, signature_text, type_text
+from ..resolve.annotations.routes import unrouted_handlers
+from ..resolve.code.effects import describe_effects
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
 from .state_diagram import render_diagram

@@ -3,22 +3,17 @@
 This package sits above code generation, so the code that is explored is the code that runs. See
 design/verifier.md.
 
-The main modules, from the bottom up:
+Reading order, from the lowest layer up:
 
-    program_state   states as sets of interned facts; runs a call without committing it
-    actions         the calls, timers and jobs that are enabled in a state
-    search          bounded breadth-first search, with `symmetry` reduction
-    guided_search   coverage-guided random walks, helped by `guard_search`
-    minimization    shrinks a counterexample
-    confirmation    replays it on an ordinary node before it is reported
-    explorer        schedules the searches, and combines their results
-
-`replicas`, `fault_injection`, `liveness_search` and `access_search` search for other kinds of
-violation with the same parts.
+1. `model/`: states, and the calls, timers and jobs that lead from one to the next.
+2. `inputs/`: arguments and first traces for the searches that sample.
+3. `searches/`: the breadth-first and guided searches, on one node and on two.
+4. `counterexamples/`: replays a counterexample on ordinary nodes, and reports it.
+5. `explorer`, `liveness_search` and `access_search`: the entry points, which schedule the searches.
 """
 
 from .explorer import ExplorationResult as ExplorationResult
 from .explorer import explore as explore
-from .progress import ExplorationMonitor as ExplorationMonitor
-from .results import PriorResults as PriorResults
-from .search import SearchBudget as SearchBudget
+from .model.progress import ExplorationMonitor as ExplorationMonitor
+from .searches.results import PriorResults as PriorResults
+from .searches.search import SearchBudget as SearchBudget

@@ -25,21 +25,21 @@ from somart.core.validation.mismatch import TypeMismatch
 
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..resolve.absence_checks import AbsenceCheck
-from ..resolve.policy_gaps import PolicyGaps
-from .access_faults import HIDDEN_ROW, SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
-from .access_model import AccessModel, AccessStep, Call
-from .access_paths import AccessPaths
-from .actions import EntryPoint, tested_roles
-from .confirmation import Confirmation, unconfirmed_sentence
+from ..resolve.access.absence_checks import AbsenceCheck
+from ..resolve.access.policy_gaps import PolicyGaps
+from .counterexamples.confirmation import Confirmation, unconfirmed_sentence
 from .explorer import ProgramExplorer
-from .field_sampler import FieldSampler
-from .program_state import State
-from .search import SearchBudget
-from .search_schedule import ONE_NODE
-from .slicing import Slicer
-from .trace_runner import NodeModel
-from .trace_step import TraceEvent
+from .inputs.field_sampler import FieldSampler
+from .model.access_faults import HIDDEN_ROW, SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
+from .model.access_model import AccessModel, AccessStep, Call
+from .model.actions import EntryPoint, tested_roles
+from .model.program_state import State
+from .model.slicing import Slicer
+from .model.trace_runner import NodeModel
+from .model.trace_step import TraceEvent
+from .searches.access_paths import AccessPaths
+from .searches.search import SearchBudget
+from .searches.search_schedule import ONE_NODE
 
 USERS = ("a", "b", "c")
 STRANGER = "eve"

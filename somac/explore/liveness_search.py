@@ -14,20 +14,20 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from somart.core.errors import FINAL
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 from somart.core.values.slot_keys import unescaped
 
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..resolve.effects import effects_of
-from .confirmation import Confirmation
+from ..resolve.code.effects import effects_of
+from .counterexamples.confirmation import Confirmation
 from .explorer import ProgramExplorer
-from .input_values import ValueGenerator
-from .program_state import TIMEOUT_MESSAGE, Action, State
-from .search_schedule import ONE_NODE
-from .timer_actions import FAR_FUTURE
-from .trace_runner import BRANCHES_MAX, NodeModel, Step, Trace
+from .model.input_values import ValueGenerator
+from .model.program_state import TIMEOUT_MESSAGE, Action, State
+from .model.timer_actions import FAR_FUTURE
+from .model.trace_runner import BRANCHES_MAX, NodeModel, Step, Trace
+from .searches.search_schedule import ONE_NODE
 
 STEPS_MAX = 1_500
 """The number of steps that one search takes."""

@@ -12,9 +12,9 @@ from ..manifest import Manifest, load_manifest
 from ..verify.data_rules import as_verified
 from .explorer import ProgramExplorer
 from .liveness_search import LivenessTarget, liveness_search
-from .replicas import NODE_NAMES
-from .search_schedule import FAULTS, TWO_NODES
-from .trace_step import current_title
+from .model.trace_step import current_title
+from .searches.replicas import NODE_NAMES
+from .searches.search_schedule import FAULTS, TWO_NODES
 
 _ON_NODES = re.compile(rf" on ({'|'.join(NODE_NAMES)})(, [^()]*)?$")
 

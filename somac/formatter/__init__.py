@@ -7,14 +7,14 @@ line, and `line_breaking` breaks lines that are too long or hold several stateme
 
 from __future__ import annotations
 
-from ..frontend import limits
 from ..frontend import nodes as n
+from ..frontend.base import limits
+from ..frontend.base.gc_pause import gc_paused
+from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.gc_pause import gc_paused
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.lexer import scan
 from ..frontend.parser import parse, raised_recursion_limit
 from ..frontend.source import Source
+from ..frontend.syntax.lexer import scan
 from .line_breaking import lay_out
 from .token_roles import UncoveredToken, assign_roles
 from .tokens import split_tokens

@@ -12,8 +12,8 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import accumulate, pairwise
 
-from ..frontend.lexer import OPENERS
-from ..frontend.operators import PRECEDENCE
+from ..frontend.catalogue.operators import PRECEDENCE
+from ..frontend.syntax.lexer import OPENERS
 from .spacing import Spacing
 from .token_roles import TokenRoles
 from .tokens import FormatTokens

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..frontend.lexer import CLOSERS, OPENERS, RESERVED
+from ..frontend.syntax.lexer import CLOSERS, OPENERS, RESERVED
 from .token_roles import TokenRoles
 from .tokens import FormatTokens
 

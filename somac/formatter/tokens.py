@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.lexer import CLOSERS, COMMENT_EDGE, OPENERS, ScanResult, Token
+from ..frontend.syntax.lexer import CLOSERS, COMMENT_EDGE, OPENERS, ScanResult, Token
 
 
 class Comment(NamedTuple):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import Enum
 
-from .lazy_dataclass import Frozen
+from .base.lazy_dataclass import Frozen
 from .source import Span
 from .text_edits import Edit
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from .lazy_dataclass import Frozen
+from .base.lazy_dataclass import Frozen
 from .source import NOWHERE, Span
 
 
@@ -1136,7 +1136,7 @@ Section = (
 class ScenarioHelper(Handler):
     """A handler of a test cell that runs as part of the calling test, outside any transaction.
 
-    Loading decides which handlers these are (`resolve/scenario_helpers.py`).
+    Loading decides which handlers these are (`resolve/code/scenario_helpers.py`).
     """
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from .lazy_dataclass import Frozen
+from .base.lazy_dataclass import Frozen
 
 
 class Edit(Frozen):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
+from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.program import Program, handlers_of
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import resolve
+from ..resolve.code.bodies import Body
+from ..resolve.code.name_resolution import resolve
 from ..typecheck import infer
 
 WARNING, INFO = "warning", "info"

@@ -8,9 +8,9 @@ from pathlib import Path
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections
-from ..frontend.slot_operations import OPERATIONS
-from ..resolve.bodies import statement_bodies
+from ..resolve.code.bodies import statement_bodies
 from ..typecheck.context import quoted
 from ..typecheck.model import Absence
 from ..workflows.sequential import without_generated_code

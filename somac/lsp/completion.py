@@ -14,12 +14,12 @@ from somart.core.values.scalars import SCALARS
 
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
-from ..frontend.builtins import BUILTINS
-from ..frontend.derived_records import PATCH
-from ..frontend.form_records import FORM, FORM_FIELD
-from ..frontend.printer import type_text
+from ..frontend.catalogue.builtins import BUILTINS
+from ..frontend.catalogue.slot_operations import OPERATIONS
+from ..frontend.expansion.derived_records import PATCH
+from ..frontend.expansion.form_records import FORM, FORM_FIELD
 from ..frontend.program import Program, sections
-from ..frontend.slot_operations import OPERATIONS
+from ..frontend.syntax.printer import type_text
 from ..reference.entries import entries
 from .documents import Document
 from .form_members import form_members

@@ -12,14 +12,14 @@ from ..autofix.migration_digests import digest_fixes
 from ..check import check
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.declarations.migrations import conversions_of
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit, apply_edits
 from ..load import load_text
 from ..manifest import load_manifest
-from ..resolve.jobs import job_calls
+from ..resolve.code.jobs import job_calls
 from .field_uses import FieldUses
 from .parse_cache import cached_parse
 from .symbol_index import CannotRename, Occurrence

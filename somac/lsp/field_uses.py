@@ -14,15 +14,15 @@ from itertools import product
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtin_signatures import FIELD_NAME, Parameter
-from ..frontend.builtins import BUILTINS
-from ..frontend.foreign_keys import foreign_keys
-from ..frontend.form_records import NEW_FORM
+from ..frontend.catalogue.builtin_signatures import FIELD_NAME, Parameter
+from ..frontend.catalogue.builtins import BUILTINS
+from ..frontend.declarations.foreign_keys import foreign_keys
+from ..frontend.expansion.form_records import NEW_FORM
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Source, Span
 from ..resolve import resolve
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import calls
 from ..typecheck import infer
 from ..typecheck.model import ANY, Type
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from ..frontend import nodes as n
-from ..frontend.form_records import FORM, FORM_FIELD, NEW_FORM, form_record
+from ..frontend.expansion.form_records import FORM, FORM_FIELD, NEW_FORM, form_record
 from ..frontend.program import Program
 
 _PATH = re.compile(r"(?<![\w.])(\w+)((?:\??\.\w+)*)\??\.\w*$")

@@ -8,15 +8,15 @@ from collections.abc import Sequence
 from ..check.storage.query_costs import cost_of_call
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
-from ..frontend.comments import comment_above
 from ..frontend.program import Program, handlers_of, sections
+from ..frontend.syntax.comments import comment_above
 from ..reference.entries import entries
 from ..resolve import resolve
-from ..resolve.bodies import handler_body
-from ..resolve.effects import describe_effects
-from ..resolve.scopes import Scopes
+from ..resolve.code.bodies import handler_body
+from ..resolve.code.effects import describe_effects
+from ..resolve.code.scopes import Scopes
 from ..typecheck import infer
-from ..verify.report import VerifyReport
+from ..verify.results.report import VerifyReport
 from ..workflows.sequential import without_generated_code
 from .documents import Document
 from .symbol_index import Symbol, SymbolIndex, SymbolKind

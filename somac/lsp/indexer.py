@@ -6,22 +6,22 @@ import re
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
-from ..frontend.absent_callers import written_name
 from ..frontend.ast_walk import walk
-from ..frontend.foreign_keys import foreign_keys
-from ..frontend.identity_handlers import FIRST_LOGIN
-from ..frontend.migrations import conversions_of
-from ..frontend.named_arguments import named_arguments
-from ..frontend.printer import signature_text
+from ..frontend.declarations.absent_callers import written_name
+from ..frontend.declarations.foreign_keys import foreign_keys
+from ..frontend.declarations.identity_handlers import FIRST_LOGIN
+from ..frontend.declarations.migrations import conversions_of
+from ..frontend.expansion.named_arguments import named_arguments
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Source, Span
+from ..frontend.syntax.printer import signature_text
 from ..resolve import Resolution, resolve
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls, literal_string
-from ..resolve.name_resolution import FoundSlot, HandlerCall
-from ..resolve.policies import ROWS
-from ..resolve.scale_settings import scale_entries, shards_of
-from ..resolve.scopes import Var
+from ..resolve.access.policies import ROWS
+from ..resolve.annotations.scale_settings import scale_entries, shards_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import calls, literal_string
+from ..resolve.code.name_resolution import FoundSlot, HandlerCall
+from ..resolve.code.scopes import Var
 from ..workflows.sequential import without_generated_code
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 

@@ -18,7 +18,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..load import read_source
 from ..manifest import load_manifest
-from ..resolve.claims import CLAIMS
+from ..resolve.annotations.claims import CLAIMS
 from ..typecheck.findings import ABSENT, FIELD, MISMATCH
 
 _UNKNOWN_NAMES = frozenset({"E184", "E201", "E202", "E204", "E208", "A302", "A313", "A449"})

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from ..frontend import nodes as n
-from ..frontend.absent_callers import written_name
-from ..frontend.migration_files import without_migration_files
-from ..frontend.migrations import conversions_of
+from ..frontend.declarations.absent_callers import written_name
+from ..frontend.declarations.migrations import conversions_of
+from ..frontend.linking.migration_files import without_migration_files
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
 from ..reports.query_plans import plans
-from ..resolve.effects import describe_effects
+from ..resolve.code.effects import describe_effects
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.parser import ParseResult, parse
 from ..frontend.source import Source, Span
-from ..frontend.tree_codec import decoded, encoded
+from ..frontend.syntax.tree_codec import decoded, encoded
 
 CACHED_CHARACTERS = 2_000_000
 """The total length of the cached files. Their trees take about 50 MB."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from ..input_files import sources_below
 from ..load import LoadResult, load_text, read_source
 from ..manifest import FILE_NAME, load_manifest
-from ..resolve.project_tests import with_test_files
+from ..resolve.code.project_tests import with_test_files
 from .parse_cache import cached_parse
 
 SEARCHED_FILES = 500

@@ -7,9 +7,9 @@ from somart.core.protocols.capabilities import delivers
 from ..frontend.diagnostics import Severity
 from ..manifest import load_manifest
 from ..verify import verify
-from ..verify.model_cache import ModelCache
+from ..verify.logic.model_cache import ModelCache
 from ..verify.precomputed_models import precomputed_results
-from ..verify.report import VerifyReport
+from ..verify.results.report import VerifyReport
 from .documents import DocumentAnalysis
 
 

@@ -11,12 +11,12 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Items, items_of
-from ..frontend.limits import BOUND_TERMS
-from ..frontend.settings import setting_read
-from ..frontend.slot_operations import OPERATIONS
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.scopes import Var
+from ..frontend.base.limits import BOUND_TERMS
+from ..frontend.catalogue.builtins import Items, items_of
+from ..frontend.catalogue.slot_operations import OPERATIONS
+from ..frontend.declarations.settings import setting_read
+from ..resolve.code.name_resolution import FoundSlot
+from ..resolve.code.scopes import Var
 from .code import Args, Code, text_of
 from .pipelines import Instance
 from .workflow_loops import written_items

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
 from .code import Code
 
 _ALTERNATIVES = re.compile(r"\^\((?:\?:)?([\w|-]+)\)\$")

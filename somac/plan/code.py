@@ -8,17 +8,17 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import Effect
-from ..frontend.printer import expr_text
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.program import Program
-from ..frontend.slot_operations import OPERATIONS
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.effects import Operation, effects_of
-from ..resolve.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
-from ..resolve.policies import bypasses, restricting
-from ..resolve.rights import rights_of
-from ..resolve.scopes import Var
+from ..frontend.syntax.printer import expr_text
+from ..resolve.access.policies import bypasses, restricting
+from ..resolve.access.rights import rights_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
+from ..resolve.code.scopes import Var
 from ..typecheck import infer
 
 Args = tuple[n.Expr, ...]
@@ -69,7 +69,7 @@ class Code:
 
     def default(self, param: n.Param) -> n.Expr | None:
         """Return a literal for the value of an omitted argument, or None if it has none."""
-        from ..resolve.constant_values import default_literal  # loads the runtime's values
+        from ..resolve.stored.constant_values import default_literal  # loads the runtime's values
 
         return default_literal(param, self.program)
 

@@ -10,15 +10,15 @@ from somart.core.model.query import KEY, TUPLE_KEY, Columns
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import has_int_keys, tuple_key
-from ..frontend.limits import QUERY_INLININGS
+from ..frontend.base.limits import QUERY_INLININGS
+from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ..frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ..frontend.program import sections
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import is_plain, literal_string
-from ..resolve.name_resolution import FoundSlot, LocalCall
-from ..resolve.scale_settings import consistency_of, is_replicated, shards_of
-from ..resolve.scopes import Var
+from ..resolve.annotations.scale_settings import consistency_of, is_replicated, shards_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import is_plain, literal_string
+from ..resolve.code.name_resolution import FoundSlot, LocalCall
+from ..resolve.code.scopes import Var
 from ..typecheck import model as t
 from ..typecheck.model import Type
 from .code import Code, Source

@@ -14,10 +14,10 @@ from somart.core.model import query as q
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..frontend.limits import QUERY_CONDITION_PARTS
-from ..frontend.operators import COMPARISONS
-from ..resolve.scopes import Var
+from ..frontend.base.limits import QUERY_CONDITION_PARTS
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.catalogue.operators import COMPARISONS
+from ..resolve.code.scopes import Var
 from ..typecheck import model as t
 from .code import text_of
 from .columns import ColumnFinder, Path, Term, is_spread

@@ -14,22 +14,22 @@ from somart.core.model.query_plan import Access, Layout, Plan, Route, equality_r
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
-from ..frontend.builtins import HIGHER_ORDER, Effect
-from ..frontend.limits import COSTED_CALLS
+from ..frontend.base.limits import COSTED_CALLS
+from ..frontend.catalogue.builtins import HIGHER_ORDER, Effect
 from ..frontend.program import sections
+from ..resolve.access.policies import RowPolicy, policies_at, policies_of
+from ..resolve.access.rights import is_exempt, rights_of
+from ..resolve.annotations.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
+from ..resolve.annotations.unique_fields import UNIQUE, can_enforce_unique, unique_fields
+from ..resolve.annotations.wire_options import streams_files
 from ..resolve.batched_reads import batched_reads, may_stop
-from ..resolve.bodies import Body
-from ..resolve.effects import Operation
-from ..resolve.jobs import batched_jobs, is_outside, is_unique, job_calls
-from ..resolve.name_resolution import FoundSlot, LocalCall
-from ..resolve.policies import RowPolicy, policies_at, policies_of
-from ..resolve.rights import is_exempt, rights_of
-from ..resolve.rule_reads import Read, RuleReads, parts_reading
-from ..resolve.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
-from ..resolve.unique_fields import UNIQUE, can_enforce_unique, unique_fields
-from ..resolve.wire_options import streams_files
-from ..typecheck.file_uses import file_uses
-from ..typecheck.orders import KEYED
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation
+from ..resolve.code.jobs import batched_jobs, is_outside, is_unique, job_calls
+from ..resolve.code.name_resolution import FoundSlot, LocalCall
+from ..resolve.data_flow.rule_reads import Read, RuleReads, parts_reading
+from ..typecheck.rules.orders import KEYED
+from ..typecheck.uses.file_uses import file_uses
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
 from .code import text_of
 from .columns import inlined_terms, is_spread

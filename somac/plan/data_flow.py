@@ -8,9 +8,9 @@ from functools import cached_property
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import Effect
-from ..resolve.bodies import Body
-from ..resolve.scopes import Var
+from ..frontend.catalogue.builtins import Effect
+from ..resolve.code.bodies import Body
+from ..resolve.code.scopes import Var
 from .code import Code
 
 Write = n.Let | n.Assign

@@ -9,11 +9,11 @@ from somart.core.model.index_spec import ITEMS, STATE
 from somart.core.model.query import Columns, opposite
 from somart.core.model.row_expression import Tree, path_tree, step_of, subtrees
 
-from ..frontend import builtins
 from ..frontend import nodes as n
-from ..frontend.operators import COMPARISONS
-from ..resolve.call_syntax import is_plain, literal_string
-from ..resolve.name_resolution import BuiltinCall
+from ..frontend.catalogue import builtins
+from ..frontend.catalogue.operators import COMPARISONS
+from ..resolve.code.call_syntax import is_plain, literal_string
+from ..resolve.code.name_resolution import BuiltinCall
 from ..typecheck import model as t
 from ..typecheck.conversions import Action
 from .code import Args

@@ -9,9 +9,9 @@ from somart.core.model.query import UNEQUAL
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
-from ..resolve.call_syntax import literal_string
-from ..resolve.name_resolution import FoundSlot
-from ..typecheck.orders import DIRECTIONS
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.name_resolution import FoundSlot
+from ..typecheck.rules.orders import DIRECTIONS
 from .columns import Term, inlined_terms
 from .conditions import Comparison, Split, parts_of
 from .pipelines import Instance, Run

@@ -9,11 +9,11 @@ from somart.core.model.index_spec import STATE
 from somart.core.model.row_expression import GROUP_KEY, Tree, packed_column, path_tree
 
 from ..frontend import nodes as n
-from ..frontend.builtin_types import has_int_keys
-from ..frontend.builtins import Effect
-from ..resolve.call_syntax import literal_string
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.expansion.builtin_types import has_int_keys
+from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
-from ..typecheck.orders import DIRECTIONS, key_count
+from ..typecheck.rules.orders import DIRECTIONS, key_count
 from .code import Args
 from .columns import ColumnFinder, Path, Term
 from .expressions import value_path

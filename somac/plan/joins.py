@@ -15,9 +15,9 @@ from somart.core.model.query_joins import EXISTS, rejects_missing
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
-from ..resolve.call_syntax import literal_string
-from ..resolve.effects import Operation
-from ..resolve.scale_settings import shards_of
+from ..resolve.annotations.scale_settings import shards_of
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.effects import Operation
 from ..typecheck import model as t
 from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
-from ..resolve.name_resolution import FoundSlot
+from ..resolve.code.name_resolution import FoundSlot
 from .code import Code
 
 

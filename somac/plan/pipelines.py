@@ -14,13 +14,13 @@ from somart.core.model.query import EQUAL, Step, head_length, late_selection, wi
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import TEXT_SEARCH, Effect
-from ..frontend.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
+from ..frontend.base.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
+from ..frontend.catalogue.builtins import TEXT_SEARCH, Effect
 from ..frontend.program import Program, per_program
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.each_sources import EachSources
-from ..resolve.scopes import Var
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.scopes import Var
+from ..resolve.data_flow.each_sources import EachSources
 from .code import Args, Code, Source
 from .columns import ColumnFinder, Path, Term
 from .conditions import Comparison, conjuncts, parts_of

@@ -16,9 +16,9 @@ from somart.core.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.limits import POLICY_FIXED_COLUMNS
-from ..resolve.call_syntax import literal_string
-from ..resolve.policies import RowPolicy, restricting
+from ..frontend.base.limits import POLICY_FIXED_COLUMNS
+from ..resolve.access.policies import RowPolicy, restricting
+from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
 from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms

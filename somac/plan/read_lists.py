@@ -11,8 +11,8 @@ from functools import reduce
 
 from somart.core.model import read_plan as r
 
-from ..frontend import builtins
 from ..frontend import nodes as n
+from ..frontend.catalogue import builtins
 from .read_terms import Choice, Function, Items, Listed, Record, Symbol, TermBuilder
 
 _KEEPING = ("candidates", "presorted", "loop", "matching", "select", "without")

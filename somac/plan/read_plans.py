@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from somart.core.model import read_plan as r
 
-from ..frontend.builtins import ROW_STREAMS, Effect
+from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ..frontend.program import LIVE_KINDS, Program
-from ..resolve.bodies import Body
-from ..resolve.jobs import is_outside
-from ..resolve.scale_settings import has_shards, is_shared
+from ..resolve.annotations.scale_settings import has_shards, is_shared
+from ..resolve.code.bodies import Body
+from ..resolve.code.jobs import is_outside
 from .pipelines import pipelines_of
 from .read_slots import is_in_database
 from .read_terms import Unplannable

@@ -11,12 +11,12 @@ from somart.core.model import query as q
 from somart.core.model import read_plan as r
 
 from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.effects import Operation
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.policies import restricting, slots_at
-from ..resolve.scale_settings import is_shared_slot
-from ..resolve.stored_names import stored_names
+from ..resolve.access.policies import restricting, slots_at
+from ..resolve.annotations.scale_settings import is_shared_slot
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation
+from ..resolve.code.name_resolution import FoundSlot
+from ..resolve.stored.stored_names import stored_names
 from .code import Code
 from .key_fields import key_field
 from .read_lists import Collections

@@ -12,14 +12,14 @@ from somart.core.model.index_spec import partial_row
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import BUILTINS, SETTING, TEXT_SEARCH, Effect
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.effects import Operation
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
-from ..resolve.policies import bypasses
-from ..resolve.scopes import Var
+from ..frontend.catalogue.builtins import BUILTINS, SETTING, TEXT_SEARCH, Effect
+from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ..resolve.access.policies import bypasses
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.effects import Operation
+from ..resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
+from ..resolve.code.scopes import Var
 from .code import Source
 from .columns import Term
 from .conditions import Comparison, Condition, Junction, Split
@@ -97,7 +97,7 @@ class _Frame:
         return value
 
     def value(self, node: n.Node) -> Symbol:
-        """Trace a node, as `codegen/queries.py` lowers it."""
+        """Trace a node, as `codegen/lowering/queries.py` lowers it."""
         self._build.count_step()
         instance, source = self._instance, self._code.source(self._body, node)
         if source is not None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from somart.core.model.query import Columns
 
 from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types, tuple_key
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.rule_reads import Origin, Read
+from ..frontend.expansion.builtin_types import formatted_types, tuple_key
+from ..resolve.code.name_resolution import FoundSlot
+from ..resolve.data_flow.rule_reads import Origin, Read
 from .code import Code, Source
 from .columns import ColumnFinder, Path
 

@@ -7,7 +7,7 @@ from somart.core.model.query_plan import Plan
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import TEXT_SEARCH, Effect
+from ..frontend.catalogue.builtins import TEXT_SEARCH, Effect
 from .code import Code
 from .conditions import parts_of
 from .pipelines import Instance

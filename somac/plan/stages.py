@@ -18,12 +18,12 @@ from somart.core.values.field_names import declared_field
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
+from ..frontend.catalogue.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
 from ..resolve.batched_reads import may_stop
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
-from ..typecheck.orders import DIRECTIONS, SortKey, key_count, sort_keys, typed_fields
+from ..typecheck.rules.orders import DIRECTIONS, SortKey, key_count, sort_keys, typed_fields
 from .choices import string_choices
 from .code import Args, Code
 from .columns import ColumnFinder, Path, Term, is_spread

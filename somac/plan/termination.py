@@ -18,11 +18,11 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.pipes import as_written
 from ..frontend.program import Program, per_program
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
-from ..resolve.callgraph import CallEdge, call_graph
+from ..frontend.syntax.pipes import as_written
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import calls
+from ..resolve.code.callgraph import CallEdge, call_graph
 from .workflow_loops import is_single_round
 
 FOR = "for-loop with unbounded iterator (add [loop_bound(N)] or use range(0, N) with literal N)"

@@ -2,6 +2,15 @@
 
 z3 and the translation are imported only for a program that has such properties.
 See design/verifier.md.
+
+Reading order, from the lowest layer up:
+
+1. `limits` and `results`: budgets and results, which need no z3.
+2. `smt/`: logical terms, and the connection to z3.
+3. `memory_model/`: symbolic values, tables and states.
+4. `symbolic/`: the symbolic execution of the steps of a program.
+5. `invariants/`: guesses lemmas, and keeps those that are inductive.
+6. `goals/`: the proofs of rules, policies and liveness, and hints when they fail.
 """
 
 from __future__ import annotations
@@ -11,7 +20,7 @@ from collections.abc import Callable
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from ..verify.model_cache import ModelCache
+from ..verify.logic.model_cache import ModelCache
 from .results import Obstacle, Proof
 
 __all__ = ["Obstacle", "Proof", "prove"]
@@ -30,6 +39,6 @@ def prove(
     has_rules = any(sections(cell, n.DataRule) for cell in program.all_cells)
     if not has_rules and manifest.verify.keys().isdisjoint(("together", "at_most_one", "once")):
         return {}
-    from .program_proofs import ProgramProofs
+    from .goals.program_proofs import ProgramProofs
 
     return ProgramProofs(program, manifest, cache).prove(on_proof)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple, Protocol
 
-from ..frontend.lazy_dataclass import Frozen
+from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.source import Span
 
 ANY_VALUE = ...

@@ -1,1 +1,1 @@
-"""Reference documentation for every builtin in somac/frontend/builtins.py."""
+"""Reference documentation for every builtin in somac/frontend/catalogue/builtins.py."""

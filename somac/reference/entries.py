@@ -7,7 +7,7 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from ..frontend.builtins import BUILTINS, NATIVE, ROUND_PLACES, Builtin
+from ..frontend.catalogue.builtins import BUILTINS, NATIVE, ROUND_PLACES, Builtin
 
 _EXAMPLE = "> "
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..frontend.builtins import BUILTINS, Builtin
+from ..frontend.catalogue.builtins import BUILTINS, Builtin
 from .entries import BuiltinDoc, documented, entries
 
 SETTING = """\

@@ -7,9 +7,9 @@ from contextlib import closing
 from dataclasses import replace
 
 from ..explore import SearchBudget
-from ..explore.example_runs import ExampleRunner
+from ..explore.counterexamples.example_runs import ExampleRunner
 from ..explore.explorer import ProgramExplorer
-from ..explore.search_schedule import ONE_NODE
+from ..explore.searches.search_schedule import ONE_NODE
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..prove.results import Obstacle, Proof

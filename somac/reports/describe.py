@@ -9,13 +9,13 @@ from ..check.storage.slot_properties import BUILT_IN, PropertyInfo
 from ..check.types.sum_types import states
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS
-from ..frontend.migration_files import without_migration_files
-from ..frontend.policies import operations_of
-from ..frontend.printer import calendar_text, type_text
+from ..frontend.catalogue.builtins import BUILTINS
+from ..frontend.declarations.policies import operations_of
+from ..frontend.linking.migration_files import without_migration_files
 from ..frontend.program import Program, handlers_of, sections
-from ..resolve.jobs import internal_handlers
-from ..resolve.scale_settings import scale_json
+from ..frontend.syntax.printer import calendar_text, type_text
+from ..resolve.annotations.scale_settings import scale_json
+from ..resolve.code.jobs import internal_handlers
 from ..workflows.sequential import without_generated_code
 
 BACKENDS = (

@@ -14,19 +14,19 @@ from typing import TYPE_CHECKING
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..resolve.bodies import Body
-from ..resolve.policies import policies_of
+from ..resolve.access.policies import policies_of
+from ..resolve.code.bodies import Body
 from ..verify.data_rules import as_verified
-from ..verify.finding_messages import describe_property, entity_noun, with_article
-from ..verify.handler_graph import EffectiveMachine
-from ..verify.model_cache import ModelCache
-from ..verify.properties import TemporalProperty
-from ..verify.report import PropertyVerdict, TemporalResults, VerifyReport, verdict_of
-from ..verify.waiting_states import LIVENESS, clients_remark, route_names, waiting_states
+from ..verify.logic.model_cache import ModelCache
+from ..verify.machines.handler_graph import EffectiveMachine
+from ..verify.machines.properties import TemporalProperty
+from ..verify.machines.waiting_states import LIVENESS, clients_remark, route_names, waiting_states
+from ..verify.results.finding_messages import describe_property, entity_noun, with_article
+from ..verify.results.report import PropertyVerdict, TemporalResults, VerifyReport, verdict_of
 
 if TYPE_CHECKING:
     from ..explore.liveness_search import LivenessCounterexample
-    from ..prove.liveness import LivenessModel, Reason
+    from ..prove.goals.liveness import LivenessModel, Reason
 
 ASSUMPTIONS = (
     "a node keeps running, and no transaction exceeds a limit on its size",
@@ -67,9 +67,9 @@ def with_liveness(
     }
     if not machines:
         return report
-    from ..prove.liveness import LivenessModel  # imports z3 and the runtime
-    from ..prove.program_model import model_of
-    from ..prove.reply_cache import ReplyCache
+    from ..prove.goals.liveness import LivenessModel  # imports z3 and the runtime
+    from ..prove.goals.program_model import model_of
+    from ..prove.smt.reply_cache import ReplyCache
 
     replies = ReplyCache(cache, "liveness")
     model = LivenessModel(model_of(as_verified(program, manifest)[0], manifest), replies())
@@ -118,8 +118,8 @@ class _Judge:
         machine: EffectiveMachine,
         results: TemporalResults,
     ) -> None:
-        from ..prove.liveness import MachineLiveness
-        from ..prove.workflow_liveness import WorkflowLiveness
+        from ..prove.goals.liveness import MachineLiveness
+        from ..prove.goals.workflow_liveness import WorkflowLiveness
 
         self._program, self._manifest, self._machine = model.context.program, manifest, machine
         declared, name = machine.declared.machine, (machine.owner.cell.name, results.machine)
@@ -236,8 +236,8 @@ class _Judge:
     ) -> PropertyVerdict:
         from somart.core.model.program_spec import SourceMap
 
-        from ..explore.counterexample_report import FindingFormatter
-        from ..explore.trace_step import HTTP
+        from ..explore.counterexamples.counterexample_report import FindingFormatter
+        from ..explore.model.trace_step import HTTP
 
         calls = list(
             FindingFormatter(self._program, SourceMap(), lambda _: []).lines(example.trace)

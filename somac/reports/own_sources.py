@@ -8,7 +8,7 @@ from typing import TypeVar
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..manifest import Manifest
-from ..verify.findings import Finding
+from ..verify.results.findings import Finding
 
 F = TypeVar("F", bound=Finding)
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ..explore import SearchBudget
 from ..frontend.program import Program
 from ..manifest import REQUIRE_PROOF, Manifest
-from ..prove.program_proofs import ProgramProofs
+from ..prove.goals.program_proofs import ProgramProofs
 from ..verify.selection import Selection, required_rules
 
 

@@ -12,7 +12,7 @@ from somart.core.model.query_plan import Index, Plan, intersected_column
 from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings
 from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
+from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
 from ..plan.code import text_of
@@ -20,10 +20,10 @@ from ..plan.columns import is_spread
 from ..plan.descriptions import Extent, column_text, extent_of, selection_text
 from ..plan.pipelines import Pipeline, Run
 from ..plan.program_plans import Case, plans_of
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.rule_reads import enforced_parts
-from ..resolve.unique_fields import unique_fields
+from ..resolve.annotations.unique_fields import unique_fields
+from ..resolve.code.bodies import Body
+from ..resolve.code.name_resolution import FoundSlot
+from ..resolve.data_flow.rule_reads import enforced_parts
 from .read_statements import statement_verdicts
 
 _UNTYPED = """\

@@ -10,10 +10,10 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..manifest import Manifest
-from ..resolve.callgraph import call_graph
+from ..resolve.code.callgraph import call_graph
 from ..verify.data_rules import as_verified, has_properties
-from ..verify.findings import INCONCLUSIVE, Finding
-from ..verify.report import VerifyReport
+from ..verify.results.findings import INCONCLUSIVE, Finding
+from ..verify.results.report import VerifyReport
 
 _UNKNOWN = ("E201", "E202", "E204", "A341")
 """The codes of an unknown variable or slot, function, operation and field."""

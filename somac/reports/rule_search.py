@@ -10,15 +10,15 @@ from decimal import Decimal
 from functools import cached_property
 
 from ..explore import ExplorationResult, PriorResults, SearchBudget
-from ..explore.counterexample_report import TracedFinding
+from ..explore.counterexamples.counterexample_report import TracedFinding
 from ..explore.explorer import ProgramExplorer
-from ..explore.input_values import NUMBERS
-from ..explore.results import Candidates, Handlers, Lead
+from ..explore.model.input_values import NUMBERS
+from ..explore.searches.results import Candidates, Handlers, Lead
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from ..prove.bounded_search import committing_calls
-from ..prove.program_proofs import ProgramProofs
+from ..prove.goals.bounded_search import committing_calls
+from ..prove.goals.program_proofs import ProgramProofs
 from ..prove.results import Obstacle, Proof, SeenState
 
 _NUMBER = re.compile(r"(?<![\w.])-?\d+(?:\.\d+)?")

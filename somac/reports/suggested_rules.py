@@ -12,7 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
-from ..prove.program_proofs import ProgramProofs
+from ..prove.goals.program_proofs import ProgramProofs
 from ..prove.results import Proof
 from ..verify.data_rules import with_rules
 

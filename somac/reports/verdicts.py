@@ -13,25 +13,33 @@ from typing import TYPE_CHECKING
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
-from ..resolve.policies import policies_of
-from ..resolve.rule_reads import rule_reads
-from ..resolve.scale_settings import consistency_of
+from ..resolve.access.policies import policies_of
+from ..resolve.annotations.scale_settings import consistency_of
+from ..resolve.data_flow.rule_reads import rule_reads
 from ..verify.data_rules import (
     as_verified,
     final_states_of,
     has_properties,
     manifest_line,
 )
-from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, TIMED_OUT, VIOLATED, Finding
-from ..verify.model_cache import ModelCache
-from ..verify.report import PropertyVerdict, VerifyReport
+from ..verify.logic.model_cache import ModelCache
+from ..verify.machines.waiting_states import LIVENESS
+from ..verify.results.findings import (
+    ENFORCED,
+    INCONCLUSIVE,
+    PROVED,
+    TESTED,
+    TIMED_OUT,
+    VIOLATED,
+    Finding,
+)
+from ..verify.results.report import PropertyVerdict, VerifyReport
 from ..verify.selection import EVERYTHING, Selection
-from ..verify.waiting_states import LIVENESS
 from .liveness_verdicts import with_liveness
 
 if TYPE_CHECKING:
     from ..explore import ExplorationResult, SearchBudget
-    from ..explore.counterexample_report import TracedFinding
+    from ..explore.counterexamples.counterexample_report import TracedFinding
     from ..prove.results import Obstacle, Proof
     from .policy_verdicts import PolicyVerdicts
 

@@ -15,17 +15,17 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import HIGHER_ORDER, Effect
+from ..frontend.catalogue.builtins import HIGHER_ORDER, Effect
 from ..frontend.program import Program, per_program, sections
-from .bodies import Body
-from .call_syntax import calls
-from .effects import Operation, combined, effects_of
-from .jobs import is_unique
-from .name_resolution import BuiltinCall, FoundSlot, HandlerCall
-from .policies import policies_at
-from .scale_settings import is_shared, is_shared_slot
-from .scopes import Var
-from .unique_fields import unique_fields
+from .access.policies import policies_at
+from .annotations.scale_settings import is_shared, is_shared_slot
+from .annotations.unique_fields import unique_fields
+from .code.bodies import Body
+from .code.call_syntax import calls
+from .code.effects import Operation, combined, effects_of
+from .code.jobs import is_unique
+from .code.name_resolution import BuiltinCall, FoundSlot, HandlerCall
+from .code.scopes import Var
 
 Names = frozenset[str]
 OperationTest = Callable[[Operation], bool]
@@ -34,7 +34,7 @@ _BATCHABLE = Effect.REPEATABLE | Effect.READ_JOBS
 _REHEARSABLE = (
     _BATCHABLE | Effect.TRANSACTIONAL | Effect.DELEGATE | Effect.RANDOM | Effect.PRINT
 ) & ~(Effect.SESSION | Effect.RESET_LIMIT)
-"""The effects that a rehearsal discards or leaves out (`somart/core/txn/rehearsal.py`)."""
+"""The effects that a rehearsal discards or leaves out (`somart/core/txn/prefetch/rehearsal.py`)."""
 _LONG_WAITS = Effect.SLEEP | Effect.NETWORK | Effect.PYTHON
 """Rows that were fetched before such a wait would be more likely to conflict."""
 _KEY_NODES = (

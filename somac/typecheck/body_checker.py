@@ -7,24 +7,24 @@ from typing import NamedTuple, assert_never
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import cached_by_class, children, walk
-from ..frontend.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
-from ..frontend.migrations import result_label
-from ..resolve.scopes import Var
-from . import calls, members, operators, patches, patterns
+from ..frontend.base.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
+from ..frontend.declarations.migrations import result_label
+from ..resolve.code.scopes import Var
 from . import model as t
-from .builtin_calls import list_literal
 from .context import BodyContext
 from .conversions import Action, Conversion, is_widened
-from .entity_ids import convert_entity_id
-from .enum_links import check_link
-from .exhaustiveness import Coverage
 from .findings import INEXHAUSTIVE, NodeFacts
 from .flow import Changes
 from .model import Absence, Type
 from .narrowing import always_fails
-from .sequential_types import SequentialTypes
-from .suspensions import Suspension, Suspensions
-from .unset_variables import check_formatted
+from .rules import calls, members, operators, patches, patterns
+from .rules.builtin_calls import list_literal
+from .rules.entity_ids import convert_entity_id
+from .rules.enum_links import check_link
+from .rules.exhaustiveness import Coverage
+from .rules.sequential_types import SequentialTypes
+from .rules.suspensions import Suspension, Suspensions
+from .rules.unset_variables import check_formatted
 
 _LITERALS: dict[type[n.Node], Type] = {
     **{node: Type(kind) for node, kind in n.SCALAR_LITERAL_TYPES.items() if node is not n.Str},

@@ -2,7 +2,7 @@
 
     HOLD.m.values       →       the program's types, and `on _constant() { HOLD.m.values }`
 
-`frontend/constant_evaluator.py` reaches this module through `Program.type_constant`.
+`frontend/expansion/constant_evaluator.py` reaches this module through `Program.type_constant`.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ from somart.core.values.response_marker import response_property
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.constant_types import FieldDefault, NotConstant
-from ..frontend.decimals import BUILTIN, has_decimals
+from ..frontend.expansion.decimals import BUILTIN, has_decimals
 from ..frontend.program import Program, sections
-from ..resolve.html_contexts import Interpolation, read_template
-from ..resolve.runtime_types import runtime_type
-from ..resolve.type_facts import codecs_for
+from ..resolve.stored.runtime_types import runtime_type
+from ..resolve.stored.type_facts import codecs_for
+from ..resolve.web.html_contexts import Interpolation, read_template
 from .conversions import Conversion
 from .model import Type
-from .orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
 from .program_types import infer
+from .rules.orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
 
 if TYPE_CHECKING:
     from somart.core.queries.sorting import Order

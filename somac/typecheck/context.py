@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.migrations import result_label
-from ..frontend.spelling import misspelt, nearest
+from ..frontend.base.spelling import misspelt, nearest
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.declarations.migrations import result_label
 from ..frontend.text_edits import Edit
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.effects import effects_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.effects import effects_of
 from . import model as t
 from .conversions import Action, Conversion, action_for
 from .findings import (

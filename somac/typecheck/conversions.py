@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ..resolve.runtime_types import runtime_type
+from ..resolve.stored.runtime_types import runtime_type
 from . import model as t
 from .declarations import RECORD_MARK, Declarations
 from .model import Type

@@ -7,15 +7,15 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import formatted_types, has_int_keys
-from ..frontend.decimals import has_decimals
-from ..frontend.policies import CALLER_FIELDS
+from ..frontend.base.spelling import misspelt, nearest
+from ..frontend.declarations.policies import CALLER_FIELDS
+from ..frontend.expansion.builtin_types import formatted_types, has_int_keys
+from ..frontend.expansion.decimals import has_decimals
+from ..frontend.expansion.wire_notes import PATCHED, note_of
 from ..frontend.program import REQUEST, Program, sections
 from ..frontend.source import Span
-from ..frontend.spelling import misspelt, nearest
-from ..frontend.wire_notes import PATCHED, note_of
-from ..resolve.bodies import Body
-from ..resolve.claims import claims_record
+from ..resolve.annotations.claims import claims_record
+from ..resolve.code.bodies import Body
 from . import model as t
 from .layouts import Layouts
 from .model import Absence, Type

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.source import Span
 from ..frontend.text_edits import Edit
-from ..resolve.scopes import Var
+from ..resolve.code.scopes import Var
 from .conversions import Conversion
 from .model import Type
 

@@ -8,7 +8,7 @@ from somart.core.model.wire_form import EITHER, FIELDS, ITEMS, PARTS, Layout
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program
-from ..resolve.wire_options import wire_options
+from ..resolve.annotations.wire_options import wire_options
 from .model import Type
 
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from somart.core.values import scalars
 
-from ..frontend.limits import TYPE_SIZE, UNION_MEMBERS
+from ..frontend.base.limits import TYPE_SIZE, UNION_MEMBERS
 from ..frontend.nodes import TypeRef
 from ..frontend.source import Span
 

@@ -8,9 +8,9 @@ from operator import eq, ge, gt, le, lt, ne
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
-from ..frontend.limits import TYPED_DEPTH
-from ..resolve.call_syntax import literal_string
-from ..resolve.scopes import Scopes, Var
+from ..frontend.base.limits import TYPED_DEPTH
+from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.scopes import Scopes, Var
 from . import model as t
 from .declarations import Declarations
 from .flow import PRESENT, Flow

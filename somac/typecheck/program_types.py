@@ -7,24 +7,24 @@ from copy import copy
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.limits import LOOP_PASSES
+from ..frontend.base.limits import LOOP_PASSES
+from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ..frontend.program import Program, per_program
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.bodies import Body
-from ..resolve.jobs import job_calls
-from ..resolve.name_resolution import resolve
+from ..resolve.code.bodies import Body
+from ..resolve.code.jobs import job_calls
+from ..resolve.code.name_resolution import resolve
 from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
-from .entity_ids import ENTITY_BODIES, id_types
 from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
-from .generics import variables
-from .members import may_have_any_field
 from .model import Type
-from .operators import compared_enums, time_function
-from .record_sizes import has_byte_size
-from .sequential_types import SequentialTypes
+from .rules.entity_ids import ENTITY_BODIES, id_types
+from .rules.generics import variables
+from .rules.members import may_have_any_field
+from .rules.operators import compared_enums, time_function
+from .rules.record_sizes import has_byte_size
+from .rules.sequential_types import SequentialTypes
 from .signatures import Signatures
 
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.absent_callers import has_policy_copy
+from ..frontend.declarations.absent_callers import has_policy_copy
 from ..frontend.program import Program
-from ..resolve.access_control import access_of
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.jobs import is_outside, job_calls
-from ..resolve.policies import policies_of
-from ..resolve.routes import unrouted_handlers
+from ..resolve.access.policies import policies_of
+from ..resolve.annotations.access_control import access_of
+from ..resolve.annotations.routes import unrouted_handlers
+from ..resolve.code.bodies import Body
+from ..resolve.code.callgraph import call_graph
+from ..resolve.code.jobs import is_outside, job_calls
 from .declarations import Declarations
 from .model import Type
 

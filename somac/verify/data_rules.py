@@ -13,16 +13,16 @@ from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule, 
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
-from ..frontend.builtins import Effect, builtins_with
+from ..frontend.catalogue.builtins import Effect, builtins_with
+from ..frontend.declarations.row_rules import expanded
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.linking.slot_names import resolve_slot_names
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
-from ..frontend.row_rules import expanded
-from ..frontend.shorthands import optional_chain
-from ..frontend.slot_names import resolve_slot_names
 from ..frontend.source import Source, Span
+from ..frontend.syntax.shorthands import optional_chain
 from ..manifest import DATA_KEYS, Manifest, span_of_key
-from ..resolve.rule_reads import RULE_HANDLER
+from ..resolve.data_flow.rule_reads import RULE_HANDLER
 from .per_manifest import per_manifest
 
 TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from ..frontend import nodes as n
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import LIVE_KINDS, Program, sections
 from ..frontend.source import Source
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.jobs import job_targets
-from ..resolve.policies import policies_of
+from ..resolve.access.policies import policies_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.callgraph import call_graph
+from ..resolve.code.effects import effects_of
+from ..resolve.code.jobs import job_targets
 
 
 def users_of(program: Program, sources: Collection[Source]) -> set[Source]:

@@ -13,10 +13,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .cluster_model import NODES, check_membership
-from .generic_replica_model import RUNS, log_results, merge_results
-from .model_cache import ModelCache
-from .replica_liveness import check_convergence
+from .checks.replica_liveness import check_convergence
+from .logic.model_cache import ModelCache
+from .replicas.cluster_model import NODES, check_membership
+from .replicas.generic_replica_model import RUNS, log_results, merge_results
 
 FILE = Path(__file__).with_name("models.json")
 _RULES = (
@@ -25,8 +25,17 @@ _RULES = (
     "somart/core/protocols/conflict_resolution.py",
 )
 _MODELS = (
-    *("cluster_model", "ctl", "fairness", "generic_replica_model", "kripke", "model_checker"),
-    *("path_queries", "replica_liveness_model", "replica_model", "state_space", "witness_paths"),
+    "logic/ctl",
+    "logic/fairness",
+    "logic/kripke",
+    "logic/model_checker",
+    "logic/path_queries",
+    "logic/state_space",
+    "logic/witness_paths",
+    "replicas/cluster_model",
+    "replicas/generic_replica_model",
+    "replicas/replica_liveness_model",
+    "replicas/replica_model",
 )
 LEVELS = ("strong", "causal", "eventual")
 

@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.foreign_keys import REFERENCES
+from ..frontend.base.spelling import nearest
+from ..frontend.declarations.foreign_keys import REFERENCES
 from ..frontend.program import LIVE_KINDS, Program, sections
 from ..frontend.source import Source
-from ..frontend.spelling import nearest
 from ..manifest import Manifest
-from ..resolve.policies import RowPolicy, policies_of
+from ..resolve.access.policies import RowPolicy, policies_of
 from .data_rules import named_states, possible_title, state_rules
 from .influence import Influence, users_of
-from .state_graph import state_names
+from .machines.state_graph import state_names
 
 Kind = Literal["rule", "foreign key", "policy", "state machine"]
 

@@ -8,15 +8,15 @@ from somart.core.model.workflow_spec import UNTIL, WorkflowSpec, generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program, sections
-from ..frontend.settings import setting_read
-from ..resolve.bodies import Body
-from ..resolve.effects import Operation, effects_of
-from ..resolve.meaning import condition_digest
-from ..resolve.policies import policies_at, slots_at
-from ..resolve.secret_flow import secret_flow
-from ..resolve.stored_names import stored_names
+from ..resolve.access.policies import policies_at, slots_at
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.data_flow.secret_flow import secret_flow
+from ..resolve.stored.meaning import condition_digest
+from ..resolve.stored.stored_names import stored_names
 from .control_flow import steps_in
 from .errors import UNWATCHED, InvalidWorkflow
 from .fingerprints import digest

@@ -7,16 +7,16 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program, per_program, sections, slots_of
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.jobs import is_unique, job_calls, job_targets
-from ..resolve.protected_flow import job_bodies
-from ..resolve.scale_settings import consistency_of, is_shared
-from ..resolve.secret_flow import has_property, secret_flow
-from ..typecheck.suspensions import Suspension
+from ..resolve.access.protected_flow import job_bodies
+from ..resolve.annotations.scale_settings import consistency_of, is_shared
+from ..resolve.code.bodies import Body
+from ..resolve.code.callgraph import call_graph
+from ..resolve.code.effects import effects_of
+from ..resolve.code.jobs import is_unique, job_calls, job_targets
+from ..resolve.data_flow.secret_flow import has_property, secret_flow
+from ..typecheck.rules.suspensions import Suspension
 
 
 def stored_secret(sequential: Program, body: Body, variables: Iterable[str]) -> str:

@@ -8,7 +8,7 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, sections
 from ..frontend.source import Span
-from ..resolve.name_resolution import resolve
+from ..resolve.code.name_resolution import resolve
 from ..typecheck import infer
 from .conditions import check_conditions
 from .control_flow import head_of

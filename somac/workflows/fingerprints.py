@@ -19,11 +19,11 @@ from somart.core.model.workflow_spec import ALL, CALL, effect_of
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, rewrite, walk
-from ..frontend.builtins import BUILTINS, Effect
-from ..frontend.printer import ExpressionPrinter, expr_text
-from ..frontend.slot_names import is_qualified_slot, without_qualifiers
-from ..frontend.slot_operations import WRITES
+from ..frontend.catalogue.builtins import BUILTINS, Effect
+from ..frontend.catalogue.slot_operations import WRITES
+from ..frontend.linking.slot_names import is_qualified_slot, without_qualifiers
 from ..frontend.source import Span
+from ..frontend.syntax.printer import ExpressionPrinter, expr_text
 from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
 from .outline import Point
 

@@ -9,10 +9,10 @@ from somart.core.model.workflow_spec import StepSpec, generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.printer import type_text
 from ..frontend.program import python_of, sections, slots_of
-from ..resolve.name_resolution import Resolution
-from ..resolve.policies import BYPASS, ROWS, is_protected
+from ..frontend.syntax.printer import type_text
+from ..resolve.access.policies import BYPASS, ROWS, is_protected
+from ..resolve.code.name_resolution import Resolution
 from . import syntax as s
 from .control_flow import Boundary, Code, free_names, head_of, is_cleanup, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow

@@ -11,13 +11,13 @@ from somart.core.model.workflow_spec import generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
-from ..frontend.builtins import Effect
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.catalogue.slot_operations import canonical_name
 from ..frontend.program import Program, slots_of
-from ..frontend.slot_operations import canonical_name
 from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.effects import effects_of
-from ..resolve.jobs import job_calls
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import effects_of
+from ..resolve.code.jobs import job_calls
 from .control_flow import up_to_boundaries
 
 _SILENT_DELETIONS = ("ttl", "evict", "cascade")

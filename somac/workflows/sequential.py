@@ -9,7 +9,7 @@ is read as
     if true { let error: Map = map()  return }
     undo { refund(receipt) }
 
-`typecheck/suspensions.py` has the rules for a suspension and an `undo`.
+`typecheck/rules/suspensions.py` has the rules for a suspension and an `undo`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from somart.core.model.workflow_spec import UNTIL
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite
 from ..frontend.program import Program, per_program, sections
-from ..typecheck.suspensions import Suspension
+from ..typecheck.rules.suspensions import Suspension
 from .control_flow import free_names, leaves, with_explicit_ends
 from .syntax import MAP, Statements, flattened, optional
 

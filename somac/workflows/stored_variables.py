@@ -17,12 +17,12 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, rewrite, walk
 from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.scopes import Var
+from ..resolve.code.bodies import Body
+from ..resolve.code.scopes import Var
 from ..typecheck import ProgramTypes
 from ..typecheck import model as t
 from ..typecheck.conversions import action_for
-from ..typecheck.suspensions import Suspension, has_lambda
+from ..typecheck.rules.suspensions import Suspension, has_lambda
 from .control_flow import free_names, head_of
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
 from .shapes import shape_of

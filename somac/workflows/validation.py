@@ -8,10 +8,10 @@ from somart.core.model import workflow_spec as w
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.printer import params_text
+from ..frontend.base.spelling import nearest
 from ..frontend.program import Program, sections
-from ..frontend.spelling import nearest
-from ..resolve.name_resolution import Resolution
+from ..frontend.syntax.printer import params_text
+from ..resolve.code.name_resolution import Resolution
 from .control_flow import head_of, leaves, own_returns, steps_in, stored_name
 from .layout import Layout
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from ..core.http.incoming_body import IncomingBody
-from ..core.http.message import RequestRejected
+from ..core.http.messages.incoming_body import IncomingBody
+from ..core.http.messages.message import RequestRejected
 from .messages import Message, Receive
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from typing import Any
 from urllib.parse import quote
 
 from ..core.errors import type_error
-from ..core.http.message import Headers, Request, Response
-from ..core.http.request_parser import join_header
-from ..core.http.response_builder import error_reply
+from ..core.http.messages.message import Headers, Request, Response
+from ..core.http.messages.request_parser import join_header
+from ..core.http.routes.response_builder import error_reply
 from ..core.model.header_syntax import BadHeader, check_header
 
 Scope = MutableMapping[str, Any]

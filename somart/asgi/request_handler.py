@@ -9,13 +9,13 @@ import anyio
 
 from ..core.errors import ungrouped
 from ..core.executor.call_queue import HALF_CLOSE_SECONDS, Permit
-from ..core.http.file_response import FileResponse
-from ..core.http.limits import DEFAULT_LIMITS
-from ..core.http.message import LAST_ID, Request, RequestRejected, Response
-from ..core.http.response_builder import rejection_reply
-from ..core.http.socket_streams import Disconnected
-from ..core.http.sse import EventStream
-from ..core.http.streamed_body import StreamedResponse
+from ..core.http.messages.limits import DEFAULT_LIMITS
+from ..core.http.messages.message import LAST_ID, Request, RequestRejected, Response
+from ..core.http.routes.file_response import FileResponse
+from ..core.http.routes.response_builder import rejection_reply
+from ..core.http.routes.streamed_body import StreamedResponse
+from ..core.http.servers.socket_streams import Disconnected
+from ..core.http.servers.sse import EventStream
 from .body_relay import BodyRelay
 from .messages import (
     Message,

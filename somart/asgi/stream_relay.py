@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import trio
 
-from ..core.http.socket_streams import Disconnected
+from ..core.http.servers.socket_streams import Disconnected
 
 
 class StreamRelay:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import anyio
 
-from ..core.http.message import RequestRejected
-from ..core.http.websocket import SocketAccess, broadcast
+from ..core.http.messages.message import RequestRejected
+from ..core.http.servers.websocket import SocketAccess, broadcast
 from .messages import Receive, Scope, Send, client_address, header, is_local, request_of
 from .stream_relay import StreamRelay
 

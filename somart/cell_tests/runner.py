@@ -24,7 +24,7 @@ from ..core.executor.row_bounds import assert_row_bounds
 from ..core.model.error_location import Location, call_stack, callers, locate, trace_lines
 from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
 from ..core.node.doubles import Doubles
-from ..core.std.randomness import generator
+from ..core.std.numbers.randomness import generator
 from ..core.txn.program import ProgramSpec, served_cell
 from ..core.validation.handler_signature import start_hook
 from ..core.values import Value

@@ -11,10 +11,10 @@ from ..core import ops
 from ..core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..core.errors import SomaError, type_error
 from ..core.executor.app import App
-from ..core.txn.caught_failures import as_helper
 from ..core.txn.cell import Cell
-from ..core.txn.file_store import TESTED_READER, loaded
+from ..core.txn.outcomes.caught_failures import as_helper
 from ..core.txn.program import ProgramSpec
+from ..core.txn.slots.file_store import TESTED_READER, loaded
 from ..core.validation.claims import check_guards, stated_request
 from ..core.validation.codecs import TESTED_CODECS
 from ..core.validation.request_type import COMMAND_LINE, request_value

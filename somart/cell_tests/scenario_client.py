@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING
 import httpx
 
 from ..core.errors import type_error
-from ..core.http.application import SiteOptions
+from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials
 from ..core.http.auth.sessions import SessionSigner
 from ..core.http.auth.webhook_signatures import WebhookVerifier
-from ..core.http.idempotency import IdempotencyStore
-from ..core.http.incoming_body import IncomingBody
-from ..core.http.message import Request, Response, TokenIdentity
-from ..core.http.response_builder import rejection_reply
-from ..core.http.routing import StaticFile
-from ..core.http.streamed_body import StreamedResponse
+from ..core.http.messages.incoming_body import IncomingBody
+from ..core.http.messages.message import Request, Response, TokenIdentity
+from ..core.http.routes.response_builder import rejection_reply
+from ..core.http.routes.routing import StaticFile
+from ..core.http.routes.streamed_body import StreamedResponse
+from ..core.http.servers.application import SiteOptions
 from ..core.node.options import limits_of
 from ..core.operations.access_log import ServerLog
 from ..core.operations.site import Site

@@ -10,10 +10,10 @@ import trio
 
 from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.errors import SomaError
-from ..core.http.application import JOIN_SECONDS, NodeStatusSource
+from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.session_keys import SessionKeyRing
-from ..core.http.idempotency import IdempotencyStore
+from ..core.http.servers.application import JOIN_SECONDS, NodeStatusSource
 from ..core.node.backend_interface import StartupError
 from ..core.node.purge import Replication, run_purge
 from ..core.operations.log_format import split_level

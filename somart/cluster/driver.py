@@ -19,7 +19,7 @@ from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.io_actions import LogLine, Output, Send
 from ..core.protocols.wire.messages import Message, Signal, ValuesReply
 from ..core.protocols.wire.raft_messages import Configuration, RaftAnnouncement, ServiceMessage
-from ..core.txn.progress_log import PROGRESS
+from ..core.txn.outbox.progress_log import PROGRESS
 from .engine import ClusterEngine
 from .event_broadcast import ClusterEventFeed
 from .host_interface import NodeHost

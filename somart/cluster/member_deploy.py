@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ..core.base import limits
-from ..core.executor.admin.error_stats import NodeReport, decode_report
 from ..core.executor.deploy_link import Peer
+from ..core.operations.status.error_stats import NodeReport, decode_report
 from ..core.schema.check import identify
 from ..core.storage.hints import yield_to_requests
 from .membership.member_table import DEAD, LEFT

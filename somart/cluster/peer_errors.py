@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..core.bus.channel import LinkError, dial
-from ..core.executor.admin.error_stats import TROUBLES
+from ..core.operations.status.error_stats import TROUBLES
 from ..core.protocols.wire.cluster_config import ClusterConfig
 from ..core.protocols.wire.cluster_options import split_address
 from ..core.protocols.wire.handshake import Hello

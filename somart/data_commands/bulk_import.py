@@ -31,7 +31,7 @@ from ..core.storage.hints import checkpoint, yield_to_requests
 from ..core.storage.interface import KeyRange, TableHandle
 from ..core.storage.rows import is_reserved_key
 from ..core.storage.value_codec import decode
-from ..core.txn.slot import Slot
+from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, fetched
 from ..core.validation.declared_types import WITHIN
 from ..core.validation.mismatch import TypeMismatch

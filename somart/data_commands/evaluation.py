@@ -25,9 +25,9 @@ from ..core.base.generated_modules import execute_module
 from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, Identity, call_scope
 from ..core.errors import FINAL, SomaError
+from ..core.executor.audit.edit_log import Author
+from ..core.executor.audit.operator_writes import finish_operator_write
 from ..core.executor.awaited_jobs import missing_job_warnings
-from ..core.executor.support.edit_log import Author
-from ..core.executor.support.operator_writes import finish_operator_write
 from ..core.model.wire_form import WireForm
 from ..core.model.workflow_spec import is_generated
 from ..core.parts import RUNTIME

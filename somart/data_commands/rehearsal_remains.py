@@ -18,7 +18,7 @@ from ..core.model.workflow_spec import generated_name
 from ..core.storage.fetching import gather
 from ..core.storage.interface import KeyRange, TableHandle
 from ..core.storage.rows import Item, Key
-from ..core.txn.entity_state_machine import Machine
+from ..core.txn.machines.entity_state_machine import Machine
 from ..core.txn.transaction import CURRENT, fetched, repeatable
 from ..core.values import Value
 from ..core.values.slot_keys import unescaped

@@ -27,9 +27,9 @@ from ..core.protocols.wire.messages import Command, Status
 from ..core.storage.interface import KeyRange, TableHandle
 from ..core.storage.rows import Key
 from ..core.storage.value_codec import decode, encode
-from ..core.txn.entity_state_machine import Machine
-from ..core.txn.read_ahead import KeyCollector, rows_of
-from ..core.txn.slot import Slot
+from ..core.txn.machines.entity_state_machine import Machine
+from ..core.txn.prefetch.read_ahead import KeyCollector, rows_of
+from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch
 from ..core.values import Value, equal, text
 from ..core.values.file_references import FileReference

@@ -13,7 +13,7 @@ from ..core.errors import CONFLICT, NO_QUORUM, TOO_LARGE, UNAVAILABLE, UNKNOWN, 
 from ..core.storage.hints import checkpoint
 from ..core.storage.interface import TableHandle
 from ..core.storage.rows import Key
-from ..core.txn.slot import Slot
+from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, fetched, prefetch, repeatable
 from ..core.values import Value
 

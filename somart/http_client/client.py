@@ -13,7 +13,7 @@ from ..core.base import limits
 from ..core.base.error_tracking import guard_sentry_events
 from ..core.base.url_credentials import redacted, without_userinfo
 from ..core.context.external_effects import begin_effect, end_request, rule_out_effect
-from ..core.std.client_sockets import reason
+from ..core.std.web.client_sockets import reason
 from ..core.txn.transaction import CURRENT, waiting
 from .attempts import default_timeout_ms, note_status
 from .connection_limits import connection_limits

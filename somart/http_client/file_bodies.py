@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from urllib.parse import unquote, urlsplit
 
 from ..core.executor.file_transfer import ContentBuilder
-from ..core.txn.file_store import loaded
+from ..core.txn.slots.file_store import loaded
 from ..core.txn.transaction import CURRENT
 from ..core.values import Value
 from ..core.values.byte_strings import TYPE as BINARY

@@ -5,8 +5,8 @@ from __future__ import annotations
 from ..core.base import limits
 from ..core.base.url_credentials import redacted
 from ..core.errors import type_error
-from ..core.std.client_sockets import CONNECT_SECONDS
-from ..core.txn.error_values import returned_error
+from ..core.std.web.client_sockets import CONNECT_SECONDS
+from ..core.txn.outcomes.error_values import returned_error
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.json_codec import json_or_text, parse_if_json

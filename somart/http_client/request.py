@@ -16,7 +16,7 @@ from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
 from ..core.std.streamed_files import safe_media_type
-from ..core.txn.error_values import returned_error
+from ..core.txn.outcomes.error_values import returned_error
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.argument_checks import is_function

@@ -23,7 +23,7 @@ from joserfc.errors import JoseError
 
 from ..core.base import limits
 from ..core.http.auth.secrets import MissingSecret, secret_of, setting_of
-from ..core.http.message import RequestRejected, TokenIdentity
+from ..core.http.messages.message import RequestRejected, TokenIdentity
 from ..core.model.program_spec import ManifestSpec
 from ..tokens.bearer_tokens import (
     INVALID_TOKEN,

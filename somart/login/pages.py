@@ -20,16 +20,23 @@ from ..core.base import limits
 from ..core.context.call_context import OPERATOR, READ_ONLY_OPERATOR, SYSTEM, call_scope, fields_of
 from ..core.errors import type_error
 from ..core.executor.transaction_loop import awaits_only_memory, memory_only
-from ..core.http.admission import Admission
+from ..core.http.access.admission import Admission
+from ..core.http.access.authenticator import claims_problem, cookie_header
+from ..core.http.access.handler_authentication import caller_of
 from ..core.http.auth.credentials import Credentials
-from ..core.http.authenticator import claims_problem, cookie_header
-from ..core.http.body_parsing import parse_query
-from ..core.http.handler_authentication import caller_of
-from ..core.http.message import TEXT_TYPE, Caller, Headers, Request, Response, TokenIdentity
-from ..core.http.request_value import cookies_of
-from ..core.http.response_builder import reply
-from ..core.http.trusted_proxies import TrustedProxies
-from ..core.txn.caught_failures import result_of
+from ..core.http.messages.body_parsing import parse_query
+from ..core.http.messages.message import (
+    TEXT_TYPE,
+    Caller,
+    Headers,
+    Request,
+    Response,
+    TokenIdentity,
+)
+from ..core.http.messages.trusted_proxies import TrustedProxies
+from ..core.http.routes.request_value import cookies_of
+from ..core.http.routes.response_builder import reply
+from ..core.txn.outcomes.caught_failures import result_of
 from ..core.txn.sessions import Session
 from ..core.txn.transaction import CURRENT, fetched
 from ..core.validation.claims import claims_codec, typed_claims, wire_claims

@@ -15,8 +15,8 @@ from .database_node import DatabaseNode, DatabaseSettings
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.application import NodeStatusSource
     from ..core.http.auth.credentials import Credentials
+    from ..core.http.servers.application import NodeStatusSource
     from ..core.node.database_url import DatabaseUrl
     from ..core.node.options import ServeOptions
     from ..core.operations.access_log import ServerLog

@@ -16,17 +16,17 @@ import trio
 from ..core.backends.placement import distribution_of
 from ..core.backends.sqlite.encryption import load_key
 from ..core.errors import UNAVAILABLE, SomaError
-from ..core.executor.admin.error_stats import encode_report, report_of, reported_version
 from ..core.executor.deploy_link import Peer
 from ..core.executor.node_events import build_of
+from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of, needs_sessions
-from ..core.http.idempotency import IdempotencyStore
 from ..core.jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..core.node.backend_interface import StartupError, port_of
 from ..core.node.data_commands import run_data_command
 from ..core.node.listeners import listen
 from ..core.node.purge import run_purge
 from ..core.operations.dashboard.signed_commands import SignedCommands
+from ..core.operations.status.error_stats import encode_report, report_of, reported_version
 from ..core.protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..core.protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
 from ..core.schema.check import identify
@@ -38,7 +38,7 @@ from .database_checks import (
     rows_left_on_disk,
 )
 from .lease_policy import LeasePolicy
-from .store.leadership import Leadership
+from .store.administration.leadership import Leadership
 
 if TYPE_CHECKING:
     from ..core.executor.app import App

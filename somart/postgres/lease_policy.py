@@ -17,7 +17,7 @@ from ..core.jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 if TYPE_CHECKING:
     from ..core.storage.interface import Reader
     from ..core.txn.cell import Cell
-    from .store.leadership import Leadership
+    from .store.administration.leadership import Leadership
 
 
 class LeasePolicy:

@@ -45,7 +45,7 @@ def restore(
 def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:
     """Return the key that signs commands for nodes, and the database's time. Raises SomaError."""
     require_driver()
-    from .store.connection import connect
+    from .store.connections.connection import connect
 
     with connect(url) as connection:
         query = "select value, soma.now() from soma.secrets where name = 'commands'"

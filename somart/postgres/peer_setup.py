@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ..core.executor.job_switch import JOBS
 from ..core.executor.node_events import build_of
 from ..core.protocols.wire.transport_security import is_loopback
-from .store.connection import connect
+from .store.connections.connection import connect
 from .store.receipts import Receipts
 from .store.store import PostgresStore
 

@@ -12,7 +12,7 @@ from ..core.errors import SomaError
 from ..core.executor.app import App
 from ..core.jobs.dispatcher import JobOwnership
 from ..core.jobs.timers import TimerGate
-from ..core.std.clock import ClockOverride
+from ..core.std.times.clock import ClockOverride
 from ..core.txn.program import ProgramSpec
 from ..core.values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation

@@ -16,7 +16,7 @@ from ..core.model.slot_properties import PLAIN
 from ..core.storage.interface import TableHandle
 from ..core.storage.rows import Key, TableEntry
 from ..core.txn.cell import Cell
-from ..core.txn.slot import Slot
+from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, Transaction, drive
 from .machine import Machine
 from .table_observer import observe_entries

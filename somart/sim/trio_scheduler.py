@@ -17,7 +17,7 @@ import trio
 from trio._core import _run as _scheduler
 from trio.testing import wait_all_tasks_blocked
 
-from ..core.std.randomness import generator as handlers
+from ..core.std.numbers.randomness import generator as handlers
 from .virtual_time import SimulatedWorld
 
 

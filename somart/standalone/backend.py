@@ -11,8 +11,8 @@ import trio
 
 from ..core.backends.sqlite.engine import StandaloneEngine
 from ..core.backends.sqlite.file_rewrite import rewrite_if_small
+from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
-from ..core.http.idempotency import IdempotencyStore
 from ..core.node.backend_interface import StartupError
 from ..core.node.purge import run_purge
 from ..core.node.single_node import StandaloneStatus
@@ -21,7 +21,7 @@ from .bus_host import BusHost, OperatorServices
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.application import NodeStatusSource
+    from ..core.http.servers.application import NodeStatusSource
     from ..core.node.backend_interface import NodeContext
     from ..core.operations.site import Site
 

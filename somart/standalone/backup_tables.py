@@ -20,8 +20,8 @@ from ..core.backends.tables.table import Table
 from ..core.backends.version_rows import STAMPS, VersionInfo, VersionSnapshot
 from ..core.model.slot_properties import SlotRules
 from ..core.storage.rows import Key, TableEntry
-from ..core.txn.file_store import CHUNKS, FILES
 from ..core.txn.sessions import REVOCATIONS
+from ..core.txn.slots.file_store import CHUNKS, FILES
 
 if TYPE_CHECKING:
     from ..core.backends.sqlite.database import Database, Storage

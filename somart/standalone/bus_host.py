@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..core.bus.program_links import Links
 from ..core.bus.server import Bus, BusDriver, BusIdentity
-from ..core.executor.admin.error_stats import TROUBLES
-from ..core.executor.admin.node_overview import deploy_status
 from ..core.jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..core.node.backend_interface import Listeners, StartupError, advertised_address, port_of
 from ..core.node.data_commands import run_data_command
 from ..core.node.options import DEFAULT_HOST, MAX_PORT
 from ..core.node.single_node import NodeAddresses
+from ..core.operations.status.error_stats import TROUBLES
+from ..core.operations.status.node_overview import deploy_status
 from ..core.protocols.wire.clocks import SystemClock
 from ..core.protocols.wire.cluster_options import BUS_OFFSET, join_address
 from ..core.protocols.wire.handshake import Hello

@@ -19,7 +19,7 @@ from ..core.base import limits
 from ..core.context.call_context import OPERATOR, READ_ONLY_OPERATOR
 from ..core.http.auth.credential_cache import CredentialCache, digest
 from ..core.http.auth.secrets import MissingSecret, setting_of, signing_secret_of
-from ..core.http.message import TokenIdentity
+from ..core.http.messages.message import TokenIdentity
 from ..core.model.program_spec import ManifestSpec
 from ..core.model.user_prefixes import reserved_prefixes
 from ..core.txn.program import ProgramSpec

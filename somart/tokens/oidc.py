@@ -23,7 +23,7 @@ import trio
 
 from ..core.base import limits
 from ..core.base.log_escaping import printable
-from ..core.http.message import RequestRejected
+from ..core.http.messages.message import RequestRejected
 from .claim_rules import listed
 
 ALGORITHMS = {

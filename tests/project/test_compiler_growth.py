@@ -10,12 +10,12 @@ import pytest
 
 from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
-from somac.cli import migrate_project
-from somac.cli.compile_pipeline import read
-from somac.cli.migrate_baseline import Version
+from somac.cli.data_commands import migrate_project
+from somac.cli.data_commands.migrate_baseline import Version
+from somac.cli.pipeline.compile_pipeline import read
 from somac.data.schema_entries import entries_of
 from somac.data.schema_file import SchemaFile, schema_path
-from somac.frontend.gc_pause import gc_paused
+from somac.frontend.base.gc_pause import gc_paused
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

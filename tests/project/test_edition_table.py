@@ -8,7 +8,7 @@ from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
 from tests.support.paths import ROOT
 
 TABLE = ROOT / "somart/core/base/editions.py"
-UPGRADE = ROOT / "somac/cli/upgrade.py"  # steps through the editions
+UPGRADE = ROOT / "somac/cli/source_commands/upgrade.py"  # steps through the editions
 EDITION_TEST = re.compile(
     r"\.edition (is|in|and|or|else|[<>]=?|[=!]=) |\b(if|not|and|or) \(?[\w.]+\.edition\b"
     r'|([<>]=?|[=!]=) ("20\d\d"|LATEST)|since\("|types\.strict\b'

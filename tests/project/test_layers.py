@@ -80,7 +80,7 @@ def test_a_layer_imports_only_those_below(layer: str) -> None:
         ("typer", "somac/cli/"),
         ("rich", "somac/cli/"),
         ("black", "somac/codegen/package"),
-        ("jinja2", "somac/codegen/templates"),
+        ("jinja2", "somac/codegen/python/templates"),
     ],
 )
 def test_each_library_is_imported_in_one_place(library: str, allowed: str) -> None:

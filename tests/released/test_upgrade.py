@@ -15,11 +15,11 @@ import trio
 
 from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
-from somac.frontend.builtins import Effect
+from somac.frontend.catalogue.builtins import Effect
 from somac.frontend.editions import edition_of
 from somac.load import load
 from somac.manifest import Manifest
-from somac.resolve.effects import effects_of
+from somac.resolve.code.effects import effects_of
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError

@@ -16,7 +16,7 @@ import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
-from somart.core.txn.file_store import CHUNK_BYTES, CHUNKS
+from somart.core.txn.slots.file_store import CHUNK_BYTES, CHUNKS
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.postgres import PostgresServer, wait_until
 

@@ -28,8 +28,8 @@ from somac.check import check
 from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate, load_in_memory
 from somac.frontend.diagnostics import Severity
-from somac.frontend.lexer import scan
 from somac.frontend.program import Program
+from somac.frontend.syntax.lexer import scan
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine

@@ -18,9 +18,9 @@ import trio.testing
 from trio.testing import MockClock, memory_stream_pair
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import ServeLimits
-from somart.core.http.server import HttpServer
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers.application import SiteOptions
+from somart.core.http.servers.server import HttpServer
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 

@@ -11,7 +11,7 @@ import sys
 import time
 import traceback
 
-from somac.prove import induction
+from somac.prove.invariants import induction
 from tests.compiler.prove.soundness_trial import Trial, run_trial
 
 

@@ -13,10 +13,10 @@ import time
 from contextlib import suppress
 
 from somac.codegen import generate, load_in_memory
-from somac.explore.actions import ActionGenerator
 from somac.explore.explorer import ProgramExplorer
-from somac.explore.input_values import ValueGenerator, hints_of
-from somac.explore.search import SearchBudget
+from somac.explore.model.actions import ActionGenerator
+from somac.explore.model.input_values import ValueGenerator, hints_of
+from somac.explore.searches.search import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine

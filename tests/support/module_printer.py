@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from somac.frontend import nodes as n
-from somac.frontend.printer import (
+from somac.frontend.program import python_of
+from somac.frontend.syntax.printer import (
     ExpressionPrinter,
     calendar_text,
     number_text,
@@ -16,7 +17,6 @@ from somac.frontend.printer import (
     quoted,
     type_text,
 )
-from somac.frontend.program import python_of
 
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")

@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import options
-from ...resolve.name_resolution import Resolution
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import options
+from ...resolve.code.name_resolution import Resolution
 
 UNKNOWN = 10_000  # default for undeclared loop bounds and numeric library bounds
 KEYS_BYTES = UNKNOWN * 256

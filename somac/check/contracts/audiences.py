@@ -8,22 +8,22 @@ from functools import partial
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.policies import CALLER
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.policies import CALLER
+from ...frontend.linking.slot_names import spelling_of
 from ...frontend.program import Program
-from ...frontend.slot_names import spelling_of
 from ...frontend.text_edits import Edit
-from ...resolve.access_control import PUBLIC
-from ...resolve.audiences import audience_of, named_slot
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.effects import Operation, effects_of
-from ...resolve.event_offers import socket_handler
-from ...resolve.jobs import JobCall, is_unique
-from ...resolve.policies import bypasses, policies_at, policies_of
-from ...resolve.progress_streams import stream_calls
-from ...resolve.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
+from ...resolve.access.audiences import audience_of, named_slot
+from ...resolve.access.policies import bypasses, policies_at, policies_of
+from ...resolve.access.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
+from ...resolve.annotations.access_control import PUBLIC
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.effects import Operation, effects_of
+from ...resolve.code.jobs import JobCall, is_unique
+from ...resolve.web.event_offers import socket_handler
+from ...resolve.web.progress_streams import stream_calls
 from ..context import CheckContext, error, warning
 
 _SENT = EVENTS | Effect.WRITE_STREAM

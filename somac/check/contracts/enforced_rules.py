@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.foreign_keys import REFERENCES
 from ...frontend.program import Program, slots_of
-from ...resolve.rule_reads import Read, enforced_rules, rule_reads
-from ...resolve.scale_settings import consistency_of, is_replicated
+from ...resolve.annotations.scale_settings import consistency_of, is_replicated
+from ...resolve.data_flow.rule_reads import Read, enforced_rules, rule_reads
 from ..context import CheckContext, error
 from ..storage.custom_backends import DeclaredBackends
 from ..storage.slot_properties import implied_properties, property_table

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
+from ...frontend.declarations.migrations import GENERATED
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.migrations import GENERATED
-from ...frontend.printer import params_text, type_text
 from ...frontend.program import handlers_of, sections
+from ...frontend.syntax.printer import params_text, type_text
 from ..context import CheckContext, error, warning
 from ..names.duplicate_declarations import signatures
 

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from somart.core.model.workflow_spec import is_generated
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.absence_checks import absence_checks
-from ...resolve.defeated_checks import defeating_policy
-from ...resolve.effects import Operation
-from ...resolve.jobs import job_calls
-from ...resolve.policies import BYPASS, policies_of, restricting
-from ...resolve.rights import is_exempt, rights_of
+from ...resolve.access.absence_checks import absence_checks
+from ...resolve.access.defeated_checks import defeating_policy
+from ...resolve.access.policies import BYPASS, policies_of, restricting
+from ...resolve.access.rights import is_exempt, rights_of
+from ...resolve.code.effects import Operation
+from ...resolve.code.jobs import job_calls
 from ..context import CheckContext, warning
 
 

@@ -6,9 +6,8 @@ import re
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
-from ...frontend.diagnostics import Diagnostic
-from ...frontend.identity_handlers import (
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.identity_handlers import (
     AUTHENTICATE,
     CALLER_TYPE,
     FIRST_LOGIN,
@@ -18,12 +17,13 @@ from ...frontend.identity_handlers import (
     identity_kind,
     users_slot,
 )
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
-from ...resolve.access_control import credential_source, names_of
-from ...resolve.bodies import handler_body
-from ...resolve.effects import effects_of
-from ...resolve.jobs import OUTSIDE
-from ...resolve.routes import has_effects, is_published, routed_handlers
+from ...resolve.annotations.access_control import credential_source, names_of
+from ...resolve.annotations.routes import has_effects, is_published, routed_handlers
+from ...resolve.code.bodies import handler_body
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import OUTSIDE
 from ..context import CheckContext, error
 
 Problems = Iterator[tuple[str, str]]

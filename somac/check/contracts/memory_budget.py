@@ -15,9 +15,9 @@ from somart.core.base.units import format_size
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LIVE_KINDS, sections
-from ...resolve.bodies import handler_bodies
-from ...resolve.name_resolution import Resolution
-from ...resolve.scale_settings import program_entries, scale_entries
+from ...resolve.annotations.scale_settings import program_entries, scale_entries
+from ...resolve.code.bodies import handler_bodies
+from ...resolve.code.name_resolution import Resolution
 from ..context import CheckContext, error, proven, warning
 from .allocation_bounds import AllocationMeter
 

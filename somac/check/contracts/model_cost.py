@@ -10,8 +10,8 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import children
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
-from ...resolve.bodies import Body, handler_bodies
-from ...resolve.call_syntax import literal_string, options
+from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.call_syntax import literal_string, options
 from ..context import CheckContext, error, proven, warning
 
 THINK = ("think", "think_json")

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from ...resolve.bodies import Body
-from ...resolve.callgraph import CallGraph
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import CallGraph
 
 PASSWORD_BUILTINS = ("hash_password", "check_password")
 

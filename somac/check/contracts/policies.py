@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtin_types import tuple_key
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.policies import CALLER, CALLER_FIELDS, READ, WRITES
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.policies import CALLER, CALLER_FIELDS, READ, WRITES
+from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, sections, slots_of
-from ...resolve.access_control import PUBLIC
-from ...resolve.effects import effects_of
-from ...resolve.policies import ROWS, RowPolicy, followed_slot, has_public_rows, policies_of
-from ...resolve.scale_settings import is_shared_slot
+from ...resolve.access.policies import ROWS, RowPolicy, followed_slot, has_public_rows, policies_of
+from ...resolve.annotations.access_control import PUBLIC
+from ...resolve.annotations.scale_settings import is_shared_slot
+from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
 from .audiences import audience_errors, check_missing_audiences
 from .policy_gaps import check_policy_gaps

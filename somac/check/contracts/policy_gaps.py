@@ -7,19 +7,19 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
-from ...frontend.absent_callers import claim_name
+from ...frontend.declarations.absent_callers import claim_name
+from ...frontend.declarations.foreign_keys import CASCADE, KEY, VALUE, ForeignKey, foreign_keys
+from ...frontend.declarations.policies import EXCEPT_CASCADE, READ
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.foreign_keys import CASCADE, KEY, VALUE, ForeignKey, foreign_keys
-from ...frontend.policies import EXCEPT_CASCADE, READ
 from ...frontend.program import slots_of
 from ...frontend.text_edits import Edit
-from ...resolve.absence_checks import absence_checks
-from ...resolve.access_control import PUBLIC
-from ...resolve.audiences import is_public_slot
-from ...resolve.claims import claims_record
-from ...resolve.defeated_checks import is_scoped_query
-from ...resolve.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
-from ...resolve.routes import is_published
+from ...resolve.access.absence_checks import absence_checks
+from ...resolve.access.audiences import is_public_slot
+from ...resolve.access.defeated_checks import is_scoped_query
+from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
+from ...resolve.annotations.access_control import PUBLIC
+from ...resolve.annotations.claims import claims_record
+from ...resolve.annotations.routes import is_published
 from ..context import CheckContext, advice, warning
 
 _POLICY_HEAD = re.compile(r'policy\s*"(?:[^"\\]|\\.)*"(\s*\[[\w\s,]*\w)?')

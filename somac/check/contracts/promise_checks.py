@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.base.spelling import misspelt
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import handlers_of, sections, slots_of
-from ...frontend.spelling import misspelt
-from ...resolve.access_control import access_of
+from ...resolve.annotations.access_control import access_of
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import signatures
 from ..storage.slot_properties import first_promise

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.settings import setting_read
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
-from ...frontend.settings import setting_read
-from ...resolve.effects import effects_of
+from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
 from ..types.literal_types import type_mismatches
 
@@ -36,7 +36,7 @@ def setting_errors(program: Program) -> Iterator[Diagnostic]:
 
 
 def _default_problem(field: n.Param, program: Program) -> str:
-    from ...resolve.constant_values import default_problem  # loads the runtime's values
+    from ...resolve.stored.constant_values import default_problem  # loads the runtime's values
 
     if field.default is None or (field.default == n.Unit() and field.type.optional):
         return ""

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.identity_handlers import AUTHENTICATE, LOGIN, identity_handlers
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.identity_handlers import AUTHENTICATE, LOGIN, identity_handlers
 from ...manifest import ProviderSection
-from ...resolve.bodies import Body, handler_body
-from ...resolve.call_syntax import literal_string
-from ...resolve.rights import client_handlers
+from ...resolve.access.rights import client_handlers
+from ...resolve.code.bodies import Body, handler_body
+from ...resolve.code.call_syntax import literal_string
 from ..context import CheckContext, warning
 from .password_paths import PASSWORD_BUILTINS, may_skip_password
 

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import misspelt, nearest
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import sections
-from ...frontend.spelling import misspelt, nearest
 from ...manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, span_of_key
 from ..context import CheckContext
 

@@ -8,13 +8,13 @@ from somart.core.model.workflow_spec import ALL, CALL, generated_name
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, sections
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
-from ...resolve.jobs import is_outside
-from ...resolve.rule_reads import rule_reads
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.jobs import is_outside
+from ...resolve.data_flow.rule_reads import rule_reads
 from ...workflows.control_flow import Code, free_names, has_boundary, steps_in
 from ..context import CheckContext, advice
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.slot_operations import WRITES
-from ...resolve.bodies import Body, handler_bodies
-from ...resolve.call_syntax import calls
+from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.call_syntax import calls
 from ..context import CheckContext, error, warning
 
 _ALLOWED = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_STREAM | Effect.PRINT | Effect.WORKER

@@ -11,11 +11,11 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
-from ...resolve.bodies import Body
-from ...resolve.callgraph import call_graph
-from ...resolve.each_loops import has_each, tail_each_nodes
-from ...resolve.each_sources import EachSources
-from ...resolve.name_resolution import Resolution, resolve
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.each_loops import has_each, tail_each_nodes
+from ...resolve.code.name_resolution import Resolution, resolve
+from ...resolve.data_flow.each_sources import EachSources
 from ..context import CheckContext, error, warning
 
 TRANSACTIONS = ("handler", "every", "after")

@@ -11,17 +11,17 @@ from somart.core.base.units import TIME_UNITS, format_exactly
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import Effect
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.editions import under_edition
-from ...frontend.printer import params_text
 from ...frontend.program import Program, handlers_of, slots_of
-from ...frontend.spelling import nearest
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import options
-from ...resolve.each_loops import in_steps
-from ...resolve.effects import ProgramEffects, effects_of
-from ...resolve.jobs import (
+from ...frontend.syntax.printer import params_text
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import options
+from ...resolve.code.each_loops import in_steps
+from ...resolve.code.effects import ProgramEffects, effects_of
+from ...resolve.code.jobs import (
     DEFAULT_TIMEOUT_MS,
     DONE,
     FAILED,
@@ -31,8 +31,8 @@ from ...resolve.jobs import (
     job_calls,
     policy_of,
 )
-from ...resolve.name_resolution import resolve
-from ...resolve.progress_streams import stream_calls
+from ...resolve.code.name_resolution import resolve
+from ...resolve.web.progress_streams import stream_calls
 from ..context import CheckContext, advice, error, error_or_warning, warning
 from ..names.name_errors import arity_message
 from ..storage.slot_properties import implied_properties

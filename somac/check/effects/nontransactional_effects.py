@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.callgraph import CallEdge
-from ...resolve.effects import Operation
-from ...resolve.jobs import internal_handlers, is_outside, job_calls
-from ...resolve.python_modules import ATTEMPT_PARAMETER, takes_attempt
-from ...resolve.scale_settings import consistency_of, is_replicated
+from ...resolve.annotations.scale_settings import consistency_of, is_replicated
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import CallEdge
+from ...resolve.code.effects import Operation
+from ...resolve.code.jobs import internal_handlers, is_outside, job_calls
+from ...resolve.code.python_modules import ATTEMPT_PARAMETER, takes_attempt
 from ..context import CheckContext, advice
 from ..storage.slot_properties import implied_properties
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections
-from ...frontend.spelling import nearest
 from ..context import CheckContext, error
 from ..types.sum_types import states
 

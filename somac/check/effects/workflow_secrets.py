@@ -9,9 +9,9 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program
 from ...frontend.text_edits import Edit
-from ...resolve.callgraph import call_graph
-from ...resolve.scale_settings import consistency_of
-from ...resolve.secret_flow import has_property, secret_flow
+from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.code.callgraph import call_graph
+from ...resolve.data_flow.secret_flow import has_property, secret_flow
 from ...workflows.encryption import can_encrypt, secret_stores
 from ..context import CheckContext, advice
 

@@ -10,13 +10,13 @@ from somart.core.model.workflow_spec import digest_of_calls, in_steps, is_genera
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import LoweredWorkflow, Program, sections
-from ...resolve.bodies import Body
-from ...resolve.effects import effects_of
-from ...resolve.jobs import job_calls
-from ...resolve.name_resolution import resolve
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import job_calls
+from ...resolve.code.name_resolution import resolve
 from ..context import CheckContext, advice, error
 from ..types.sum_types import states
 from .compensation import check_compensation

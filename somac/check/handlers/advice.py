@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtin_names import yields_to_handlers
-from ...frontend.builtins import BUILTINS
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import BUILTINS
+from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.printer import expr_text
+from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import handlers_of, sections
-from ...frontend.slot_operations import OPERATIONS
-from ...frontend.spelling import nearest
-from ...resolve.bodies import Body, handler_body
-from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import BuiltinCall
-from ...resolve.routes import served_cell
+from ...frontend.syntax.printer import expr_text
+from ...resolve.annotations.routes import served_cell
+from ...resolve.code.bodies import Body, handler_body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import duplicate_handlers
 from ..names.name_errors import inside_try

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
+from ...resolve.code.bodies import Body
 from ...typecheck.model import NUMBERS
 from ..context import CheckContext, advice
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.printer import type_text
 from ...frontend.program import Program
-from ...resolve.bodies import Body, handler_bodies
-from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
+from ...frontend.syntax.printer import type_text
+from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, Resolution, resolve
 from ..context import CheckContext
 
 NOTE = "  → [native] handlers can only use Int, Float, Bool and numeric operations"

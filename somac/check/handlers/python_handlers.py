@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.printer import params_text
-from ...frontend.spelling import nearest
-from ...resolve.python_modules import ATTEMPT_PARAMETER, find_module, folder_of, python_calls
+from ...frontend.syntax.printer import params_text
+from ...resolve.code.python_modules import ATTEMPT_PARAMETER, find_module, folder_of, python_calls
 from ..context import CheckContext, advice, error
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef

@@ -8,8 +8,8 @@ from itertools import pairwise
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.foreign_syntax import Hint, hints
-from ...frontend.pipes import as_written
+from ...frontend.syntax.foreign_syntax import Hint, hints
+from ...frontend.syntax.pipes import as_written
 from ..context import CheckContext, advice
 
 _DECREMENT = re.compile(r"--\s")

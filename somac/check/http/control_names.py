@@ -11,8 +11,8 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.form_records import BIND_FORM, form_record
-from ...frontend.wire_notes import WIRE, note_of
+from ...frontend.expansion.form_records import BIND_FORM, form_record
+from ...frontend.expansion.wire_notes import WIRE, note_of
 from ..context import CheckContext, warning
 from .form_fields import UnshownField, unshown_fields
 

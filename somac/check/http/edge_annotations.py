@@ -9,12 +9,11 @@ from somart.core.base.units import format_duration
 from somart.core.model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER
 
 from ...frontend import nodes as n
-from ...frontend.cell_guards import HEADER, RATE_LIMIT
+from ...frontend.declarations.cell_guards import HEADER, RATE_LIMIT
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections
-from ...resolve.claims import claims_record
-from ...resolve.jobs import internal_handlers
-from ...resolve.rate_limits import (
+from ...resolve.annotations.claims import claims_record
+from ...resolve.annotations.rate_limits import (
     FAILURES,
     count_of,
     counts_failures,
@@ -22,7 +21,8 @@ from ...resolve.rate_limits import (
     period_of,
     rate_limit_notes,
 )
-from ...resolve.routes import START_HOOKS
+from ...resolve.annotations.routes import START_HOOKS
+from ...resolve.code.jobs import internal_handlers
 from ..context import error
 
 Problem = tuple[str, str] | None

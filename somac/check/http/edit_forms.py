@@ -14,14 +14,14 @@ from somart.core.base.log_escaping import is_secret_field
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.catalogue.slot_operations import canonical_name
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.form_records import BIND_FORM, form_record
+from ...frontend.expansion.form_records import BIND_FORM, form_record
+from ...frontend.expansion.wire_notes import NOT_SECRET
 from ...frontend.program import Program
-from ...frontend.slot_operations import canonical_name
 from ...frontend.text_edits import Edit
-from ...frontend.wire_notes import NOT_SECRET
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
 from ..context import CheckContext, warning
 from .form_fields import unshown_fields
 

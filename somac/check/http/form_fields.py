@@ -8,9 +8,9 @@ from typing import NamedTuple
 from somart.core.base.log_escaping import is_secret_field
 
 from ...frontend import nodes as n
+from ...frontend.expansion.wire_notes import NOT_SECRET, WIRE, note_of
 from ...frontend.program import Program
-from ...frontend.wire_notes import NOT_SECRET, WIRE, note_of
-from ...resolve.wire_options import is_file, is_scalar
+from ...resolve.annotations.wire_options import is_file, is_scalar
 
 
 class UnshownField(NamedTuple):

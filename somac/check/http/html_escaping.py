@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
+from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.operators import BOOLEAN_OPERATORS
-from ...frontend.slot_operations import OPERATIONS
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.html_contexts import UNWRITTEN, read_template
-from ...resolve.name_resolution import BuiltinCall
-from ...resolve.scopes import Var
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import BuiltinCall
+from ...resolve.code.scopes import Var
+from ...resolve.web.html_contexts import UNWRITTEN, read_template
 from ..context import CheckContext, advice
 
 CLEAN, STORED, MIXED = range(3)

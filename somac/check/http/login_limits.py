@@ -9,9 +9,9 @@ from somart.core.model.rate_limits import RESET_BUILTIN, limits_to_reset
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string, options
-from ...resolve.rate_limits import rate_limits_of
+from ...resolve.annotations.rate_limits import rate_limits_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string, options
 from ..context import CheckContext, error
 
 

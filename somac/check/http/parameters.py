@@ -10,15 +10,15 @@ from somart.core.model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUT
 from somart.core.model.path_template import VARIABLE
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.form_records import form_record, takes_form
-from ...frontend.printer import type_text
+from ...frontend.expansion.form_records import form_record, takes_form
 from ...frontend.program import Program, sections
-from ...frontend.spelling import nearest
+from ...frontend.syntax.printer import type_text
 from ...frontend.text_edits import Edit
-from ...resolve.access_control import SIGNED, names_of
-from ...resolve.routes import EMBED, max_body_of
-from ...resolve.wire_options import fits_query, is_file, is_scalar, parameter_sources
+from ...resolve.annotations.access_control import SIGNED, names_of
+from ...resolve.annotations.routes import EMBED, max_body_of
+from ...resolve.annotations.wire_options import fits_query, is_file, is_scalar, parameter_sources
 from ..context import advice, error
 from .edge_annotations import has_clients
 

@@ -9,16 +9,19 @@ from collections.abc import Iterator
 from somart.core.model.path_template import REMAINDER, VARIABLE, Segment, segments_of
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.route_paths import PREFIX
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program, handlers_of, sections
-from ...frontend.route_paths import PREFIX
-from ...frontend.spelling import nearest
 from ...manifest import Manifest
-from ...resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
-from ...resolve.call_syntax import calls
-from ...resolve.jobs import internal_handlers
-from ...resolve.routes import (
+from ...resolve.annotations.access_control import (
+    PUBLIC,
+    SIGNED,
+    enforced_access,
+    uses_authentication,
+)
+from ...resolve.annotations.routes import (
     EMBED,
     ERROR_HANDLER,
     MAX_BODY,
@@ -30,6 +33,8 @@ from ...resolve.routes import (
     routed_handlers,
     status_of,
 )
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.jobs import internal_handlers
 from ..context import CheckContext, advice, error
 from .edge_annotations import edge_annotation_errors
 from .parameters import ambiguous_body, check_parameters, forms_without_routes

@@ -8,13 +8,13 @@ from dataclasses import replace
 from somart.core.base.editions import LATEST
 
 from ...frontend import nodes as n
-from ...frontend.builtin_types import formatted_types, has_int_keys
-from ...frontend.builtins import BUILTINS, Effect
+from ...frontend.catalogue.builtins import BUILTINS, Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.name_expansion import LENIENT
-from ...frontend.shorthands import is_optional_access
+from ...frontend.expansion.builtin_types import formatted_types, has_int_keys
+from ...frontend.linking.name_expansion import LENIENT
+from ...frontend.syntax.shorthands import is_optional_access
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
+from ...resolve.code.bodies import Body
 from ...typecheck import infer
 from ...typecheck.conversions import Action
 from ...typecheck.model import JSON_STRING, Type

@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of, slots_of
-from ...resolve.event_offers import literal_parts, restricting_offers, socket_events, socket_handler
-from ...resolve.jobs import internal_handlers, job_calls
-from ...resolve.routes import START_HOOKS, is_imported, is_published, served_cell
+from ...resolve.annotations.routes import START_HOOKS, is_imported, is_published, served_cell
+from ...resolve.code.jobs import internal_handlers, job_calls
+from ...resolve.web.event_offers import (
+    literal_parts,
+    restricting_offers,
+    socket_events,
+    socket_handler,
+)
 from ..context import CheckContext, advice
 
 

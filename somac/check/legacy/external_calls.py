@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.jobs import is_outside, job_calls, job_targets
+from ...resolve.code.bodies import Body
+from ...resolve.code.jobs import is_outside, job_calls, job_targets
 from ..context import CheckContext
 from ..traps.findings import builtin_uses, quiet, trap
 from ..traps.statements import tails

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
 from ..context import CheckContext, advice
 
 

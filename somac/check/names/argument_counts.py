@@ -6,10 +6,10 @@ intended.
 
 from __future__ import annotations
 
-from ...frontend.builtins import Builtin
+from ...frontend.catalogue.builtins import Builtin
+from ...frontend.catalogue.slot_operations import SlotOperation
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.nodes import Node
-from ...frontend.slot_operations import SlotOperation
 
 METHODS: dict[str, int] = {
     **dict.fromkeys(("get", "has", "split"), 1),

@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from ...frontend import nodes as n
-from ...frontend.cell_guards import MAIN
+from ...frontend.declarations.cell_guards import MAIN
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.module_names import EXPORTED_AS
+from ...frontend.linking.module_names import EXPORTED_AS
 from ...frontend.program import Program, handlers_of
 from ...frontend.text_edits import Edit
-from ...resolve.routes import (
+from ...resolve.annotations.routes import (
     START_HOOKS,
     is_imported,
     is_published,

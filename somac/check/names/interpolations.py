@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import BuiltinCall
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice
 from ..traps.strings import interpolation_fix
 from .name_errors import NameChecker, UnresolvedName, inside_try

@@ -13,16 +13,16 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import BUILTINS, IN_TESTS, NATIVE, Builtin, Effect
+from ...frontend.base.spelling import misspelt, nearest
+from ...frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE, Builtin, Effect
+from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.foreign_syntax import Hint, library_hint, syntax_hint
 from ...frontend.program import bare_name, handlers_of, slots_of
-from ...frontend.slot_operations import OPERATIONS
 from ...frontend.source import Span
-from ...frontend.spelling import misspelt, nearest
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
-from ...resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
+from ...frontend.syntax.foreign_syntax import Hint, library_hint, syntax_hint
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
 from ..context import CheckContext
 from . import argument_counts
 

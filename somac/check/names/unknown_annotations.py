@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import misspelt, nearest
+from ...frontend.declarations.identity_handlers import IDENTITY_KINDS, identity_kind
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.identity_handlers import IDENTITY_KINDS, identity_kind
 from ...frontend.program import Program, python_of, sections
-from ...frontend.spelling import misspelt, nearest
-from ...resolve.access_control import (
+from ...resolve.access.policies import BYPASS, PER_USER, ROWS, has_public_rows, policies_of
+from ...resolve.annotations.access_control import (
     EVENTS,
     KINDS,
     NAMED,
@@ -23,10 +24,9 @@ from ...resolve.access_control import (
     mistaken_guards,
     names_of,
 )
-from ...resolve.jobs import OUTSIDE
-from ...resolve.policies import BYPASS, PER_USER, ROWS, has_public_rows, policies_of
-from ...resolve.routes import is_route_annotation
-from ...resolve.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
+from ...resolve.annotations.routes import is_route_annotation
+from ...resolve.annotations.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
+from ...resolve.code.jobs import OUTSIDE
 from ..context import CheckContext, advice, error
 from ..contracts.identity_handlers import identity_errors
 from ..storage.slot_properties import PropertyTable, misspelt_property, wrong_value

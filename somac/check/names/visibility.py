@@ -8,20 +8,20 @@ from dataclasses import replace
 from pathlib import Path
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.import_paths import Root, dependency_path, use_text
 from ...frontend.imports import Reference
+from ...frontend.linking.import_paths import Root, dependency_path, use_text
 from ...frontend.program import Program
 from ...frontend.source import Source
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.effects import effects_of
-from ...resolve.name_resolution import HandlerCall
-from ...resolve.policies import restricting
-from ...resolve.routes import START_HOOKS
-from ...resolve.scenario_helpers import helper_calls, promoted_calls
+from ...resolve.access.policies import restricting
+from ...resolve.annotations.routes import START_HOOKS
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.effects import effects_of
+from ...resolve.code.name_resolution import HandlerCall
+from ...resolve.code.scenario_helpers import helper_calls, promoted_calls
 from ..context import CheckContext, error, warning
 
 PRIVATE = "private"

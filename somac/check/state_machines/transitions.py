@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from itertools import chain
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
-from ...frontend.spelling import nearest
-from ...resolve.bodies import Body
+from ...resolve.code.bodies import Body
 from ..context import CheckContext, advice, error, error_or_warning
 from ..names.name_errors import inside_try
 from ..types.sum_types import states

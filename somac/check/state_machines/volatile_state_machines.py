@@ -12,7 +12,7 @@ from ...frontend.program import (
     sections,
     slots_of,
 )
-from ...resolve.scale_settings import consistency_of, scale_of
+from ...resolve.annotations.scale_settings import consistency_of, scale_of
 from ..context import CheckContext, advice
 from ..storage.slot_properties import implied_properties, property_table
 

@@ -10,13 +10,13 @@ from collections.abc import Iterator
 
 from somart.core.model.program_spec import STATES
 
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program
 from ...plan.conditions import Comparison, conjuncts
 from ...plan.pipelines import pipelines_of
-from ...resolve.bodies import Body
-from ...resolve.effects import Operation, effects_of
-from ...resolve.scale_settings import is_shared, is_shared_slot
+from ...resolve.annotations.scale_settings import is_shared, is_shared_slot
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import Operation, effects_of
 from .shard_keys import VARYING, BodyTerms, Term, substituted
 from .slot_properties import implied_properties, property_table
 

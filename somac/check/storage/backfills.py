@@ -9,17 +9,23 @@ from somart.core.model.stored_types import parse_type
 from somart.core.schema.type_changes import TypeChanges
 
 from ...frontend import nodes as n
-from ...frontend.backfills import local_name
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.backfills import local_name
+from ...frontend.declarations.migrations import type_after
+from ...frontend.declarations.settings import setting_read
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.migrations import type_after
 from ...frontend.program import Program, sections, slots_of
-from ...frontend.settings import setting_read
-from ...resolve.backfills import MigrationId, UsedSlot, backfill_bodies, backfills_of, changes_slot
-from ...resolve.runtime_types import runtime_type
-from ...resolve.scale_settings import consistency_of, is_shared
-from ...resolve.stored_forms import stored_types
-from ...resolve.stored_names import stored_names
+from ...resolve.annotations.scale_settings import consistency_of, is_shared
+from ...resolve.stored.backfills import (
+    MigrationId,
+    UsedSlot,
+    backfill_bodies,
+    backfills_of,
+    changes_slot,
+)
+from ...resolve.stored.runtime_types import runtime_type
+from ...resolve.stored.stored_forms import stored_types
+from ...resolve.stored.stored_names import stored_names
 from ..context import CheckContext, error
 from .slot_properties import implied_properties
 from .snapshots import key_misreadings, misreadings

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
-from ...frontend.constant_defaults import has_named_default
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.expansion.constant_defaults import has_named_default
 from ...frontend.program import Program, handlers_of, sections, slots_of
-from ...resolve.stored_names import Named, stored_name, stored_names
+from ...resolve.stored.stored_names import Named, stored_name, stored_names
 from ..context import CheckContext, error, warning
 from ..types.literal_types import type_mismatches
 
@@ -93,7 +93,7 @@ def _states(machine: n.Machine) -> Iterator[Diagnostic]:
 
 
 def _evaluation_problem(param: n.Param, program: Program) -> str:
-    from ...resolve.constant_values import default_problem  # loads the runtime's values
+    from ...resolve.stored.constant_values import default_problem  # loads the runtime's values
 
     return default_problem(param, program)
 

@@ -11,10 +11,10 @@ from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic
 from ...plan.code import Code, Source
 from ...plan.pipelines import pipelines_of
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
-from ...resolve.id_flow import ITSELF, IdWrite, id_writes
-from ...resolve.scale_settings import consistency_of
+from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.data_flow.id_flow import ITSELF, IdWrite, id_writes
 from ..context import CheckContext, warning
 
 _SORTS = ("sort", "sort_by", "min_by", "max_by")

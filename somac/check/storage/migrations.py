@@ -10,20 +10,20 @@ from itertools import takewhile
 from somart.core.base.editions import LATEST
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.migrations import conversions_of, next_conversion, steps_of
+from ...frontend.declarations.settings import setting_read
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.editions import under_edition
-from ...frontend.migration_files import as_written
-from ...frontend.migrations import conversions_of, next_conversion, steps_of
-from ...frontend.printer import type_text
+from ...frontend.linking.migration_files import as_written
 from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
-from ...frontend.settings import setting_read
+from ...frontend.syntax.printer import type_text
 from ...manifest import Manifest
-from ...resolve.bodies import Body, handler_body
-from ...resolve.copied_fields import irreversible_slots
-from ...resolve.job_conversions import is_converted_on_read
-from ...resolve.scale_settings import consistency_of, is_replicated, scale_of
-from ...resolve.stored_names import MACHINE, stored_names
+from ...resolve.annotations.job_conversions import is_converted_on_read
+from ...resolve.annotations.scale_settings import consistency_of, is_replicated, scale_of
+from ...resolve.code.bodies import Body, handler_body
+from ...resolve.stored.copied_fields import irreversible_slots
+from ...resolve.stored.stored_names import MACHINE, stored_names
 from ..context import CheckContext, advice, error
 from .slot_properties import implied_properties
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import cache
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program, per_program
 from ...frontend.text_edits import Edit
@@ -17,13 +17,13 @@ from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.verdicts import Cause, Cost, Growth, Verdict
-from ...resolve.bodies import Body
-from ...resolve.callgraph import call_graph
-from ...resolve.jobs import internal_handlers
-from ...resolve.policies import policies_of
-from ...resolve.routes import START_HOOKS, is_published, is_server_hook
-from ...resolve.scale_settings import BOUNDED, SCAN
-from ...typecheck.orders import KEYED
+from ...resolve.access.policies import policies_of
+from ...resolve.annotations.routes import START_HOOKS, is_published, is_server_hook
+from ...resolve.annotations.scale_settings import BOUNDED, SCAN
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.jobs import internal_handlers
+from ...typecheck.rules.orders import KEYED
 from ..context import CheckContext, advice, error, warning
 from .slot_properties import implied_properties, property_table
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
+from ...frontend.declarations.program_scale import inherits_scale
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections, slots_of
-from ...frontend.program_scale import inherits_scale
-from ...frontend.spelling import nearest
-from ...resolve.scale_settings import (
+from ...resolve.annotations.scale_settings import (
     REFERENCE,
     SINGLE_SHARD,
     consistency_of,

@@ -12,16 +12,16 @@ from somart.core.model.query import key_columns
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from ...frontend.builtin_types import tuple_key
-from ...frontend.builtins import HIGHER_ORDER, Effect, Items, items_of
-from ...frontend.limits import SHARD_KEY_SIZE
-from ...frontend.printer import expr_text
+from ...frontend.base.limits import SHARD_KEY_SIZE
+from ...frontend.catalogue.builtins import HIGHER_ORDER, Effect, Items, items_of
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.syntax.printer import expr_text
 from ...plan.conditions import Comparison, conjuncts
 from ...plan.pipelines import pipelines_of
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
-from ...resolve.name_resolution import Resolution
-from ...resolve.scopes import Var
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.name_resolution import Resolution
+from ...resolve.code.scopes import Var
 from ...typecheck import infer
 
 

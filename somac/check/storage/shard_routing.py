@@ -12,28 +12,28 @@ from itertools import combinations, takewhile
 from typing import Any, NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.builtin_types import tuple_key
-from ...frontend.builtins import Effect
-from ...frontend.limits import SHARD_KEYS_TRACKED
+from ...frontend.base.limits import SHARD_KEYS_TRACKED
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, sections
-from ...frontend.slot_operations import OPERATIONS
 from ...frontend.source import Span
-from ...resolve.bodies import Body
-from ...resolve.callgraph import CallEdge, call_graph
-from ...resolve.effects import Operation, effects_of
-from ...resolve.jobs import JobCall, is_unique, job_calls
-from ...resolve.name_resolution import FoundSlot
-from ...resolve.policies import followed_slot, policies_at, policies_of
-from ...resolve.rule_reads import Read, enforced_rules, rule_reads
-from ...resolve.scale_settings import (
+from ...resolve.access.policies import followed_slot, policies_at, policies_of
+from ...resolve.annotations.scale_settings import (
     REFERENCE,
     is_shared,
     is_shared_slot,
     reference_conflict,
     shards_of,
 )
-from ...resolve.unique_fields import unique_fields
-from ...resolve.wire_options import holds_streamed_files
+from ...resolve.annotations.unique_fields import unique_fields
+from ...resolve.annotations.wire_options import holds_streamed_files
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import CallEdge, call_graph
+from ...resolve.code.effects import Operation, effects_of
+from ...resolve.code.jobs import JobCall, is_unique, job_calls
+from ...resolve.code.name_resolution import FoundSlot
+from ...resolve.data_flow.rule_reads import Read, enforced_rules, rule_reads
 from .shard_keys import (
     VARYING,
     BodyTerms,

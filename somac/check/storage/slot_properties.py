@@ -8,14 +8,14 @@ from dataclasses import dataclass, field, replace
 from somart.core.base.units import format_duration
 
 from ...frontend import nodes as n
-from ...frontend.builtin_types import formatted_types, tuple_key
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.base.spelling import misspelt, nearest
+from ...frontend.declarations.foreign_keys import ARROW, REFERENCES
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.foreign_keys import ARROW, REFERENCES
-from ...frontend.lazy_dataclass import Frozen
+from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, per_program, sections
-from ...frontend.spelling import misspelt, nearest
-from ...resolve.scale_settings import REFERENCE
-from ...resolve.unique_fields import INDEXED, UNIQUE
+from ...resolve.annotations.scale_settings import REFERENCE
+from ...resolve.annotations.unique_fields import INDEXED, UNIQUE
 
 EVICTION = ("lru", "lfu", "fifo", "random")
 TIMES = ("ttl", "retain", "expire_existing")

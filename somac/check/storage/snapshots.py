@@ -13,11 +13,11 @@ from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.schema import type_changes as t
 
 from ...frontend import nodes as n
+from ...frontend.declarations.migrations import conversions_of, next_conversion, signature_name
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.migrations import conversions_of, next_conversion, signature_name
 from ...frontend.program import Program, handlers_of, slots_of
-from ...resolve.runtime_types import runtime_type
-from ...resolve.stored_forms import stored_types
+from ...resolve.stored.runtime_types import runtime_type
+from ...resolve.stored.stored_forms import stored_types
 from ..context import error
 
 

@@ -8,15 +8,20 @@ from somart.core.base import limits
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
-from ...resolve.python_modules import FILE_STREAMS
-from ...resolve.routes import max_body_of, routed_handlers
-from ...resolve.scale_settings import consistency_of, is_shared, is_shared_slot, scale_of
-from ...resolve.wire_options import holds_streamed_files, streams_files
-from ...typecheck.file_uses import CONTENT, EXTERNAL, file_uses
+from ...resolve.annotations.routes import max_body_of, routed_handlers
+from ...resolve.annotations.scale_settings import (
+    consistency_of,
+    is_shared,
+    is_shared_slot,
+    scale_of,
+)
+from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.python_modules import FILE_STREAMS
+from ...typecheck.uses.file_uses import CONTENT, EXTERNAL, file_uses
 from ..context import CheckContext, warning
 from .slot_properties import implied_properties
 

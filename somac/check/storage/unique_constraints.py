@@ -7,11 +7,16 @@ from collections.abc import Iterator
 from somart.core.values.scalars import PRIMITIVES
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import slots_of
-from ...frontend.spelling import nearest
-from ...resolve.scale_settings import consistency_of, is_replicated
-from ...resolve.unique_fields import can_enforce_unique, field_path, fields_of, unique_fields
+from ...resolve.annotations.scale_settings import consistency_of, is_replicated
+from ...resolve.annotations.unique_fields import (
+    can_enforce_unique,
+    field_path,
+    fields_of,
+    unique_fields,
+)
 from ..context import CheckContext, warning
 from .slot_properties import implied_properties
 

@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.program_scale import is_local
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
-from ...frontend.program_scale import is_local
 from ...frontend.text_edits import Edit
 from ...manifest import Manifest
-from ...resolve.bodies import all_bodies
-from ...resolve.effects import effects_of
-from ...resolve.scale_settings import consistency_of, opts_out, scale_of
+from ...resolve.annotations.scale_settings import consistency_of, opts_out, scale_of
+from ...resolve.code.bodies import all_bodies
+from ...resolve.code.effects import effects_of
 from ...workflows.sequential import without_generated_code
 from ..context import CheckContext, warning
 from .slot_properties import implied_properties, property_table

@@ -6,14 +6,14 @@ import re
 from collections.abc import Callable, Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.expansion.typed_literals import is_inline_list
 from ...frontend.program import sections
 from ...frontend.text_edits import Edit
-from ...frontend.typed_literals import is_inline_list
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...typecheck.model import SCALARS
 from ..context import CheckContext
 from ..types.sum_types import states

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
 from ...typecheck.model import ANY, Type
 from ..context import CheckContext, advice
 

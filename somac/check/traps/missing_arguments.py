@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import BUILTINS
+from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...typecheck.orders import key_count
+from ...resolve.code.bodies import Body
+from ...typecheck.rules.orders import key_count
 from ..context import CheckContext
 from .findings import BuiltinUse, builtin_uses, trap
 

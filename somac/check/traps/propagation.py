@@ -8,9 +8,9 @@ from dataclasses import replace
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.jobs import is_step_job
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.jobs import is_step_job
 from ..context import CheckContext
 from .findings import insert, trap
 from .result_uses import ResultUses, called_handler

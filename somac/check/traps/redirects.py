@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, supplied_names
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.rights import client_handlers
+from ...resolve.access.rights import client_handlers
+from ...resolve.code.bodies import Body
 from ..context import CheckContext
 from .findings import BuiltinUse, builtin_uses, trap
 

@@ -7,14 +7,14 @@ from itertools import pairwise
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
-from ...frontend.builtins import ROW_STREAMS, Effect
+from ...frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.foreign_syntax import code_only
+from ...frontend.syntax.foreign_syntax import code_only
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
-from ...resolve.effects import Operation
-from ...resolve.error_messages import searched_messages
-from ...resolve.routes import COMMIT_ON_ERROR
+from ...resolve.annotations.routes import COMMIT_ON_ERROR
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import Operation
+from ...resolve.web.error_messages import searched_messages
 from ..context import CheckContext
 from .findings import insert, trap
 from .propagation import origins

@@ -10,12 +10,12 @@ from enum import Enum, auto
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
-from ...frontend.builtins import Effect
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.effects import combined
-from ...resolve.name_resolution import LocalCall
-from ...resolve.scopes import Var
+from ...frontend.catalogue.builtins import Effect
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.effects import combined
+from ...resolve.code.name_resolution import LocalCall
+from ...resolve.code.scopes import Var
 from ..context import CheckContext
 
 _ERROR_FIELDS = ("error", "status", "reason")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.slot_operations import LIST_SLOT, slot_kind
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.slot_operations import LIST_SLOT, slot_kind
 from ...frontend.text_edits import Edit
 from ..context import CheckContext
 from .findings import trap

@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import Effect
+from ...frontend.base.spelling import misspelt
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.spelling import misspelt
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
-from ...resolve.effects import combined
-from ...resolve.name_resolution import BuiltinCall, VariantCall
-from ...resolve.scopes import Scopes, Var
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.effects import combined
+from ...resolve.code.name_resolution import BuiltinCall, VariantCall
+from ...resolve.code.scopes import Scopes, Var
 from ...typecheck.model import MAPS
 from ..context import CheckContext
 from .findings import insert, trap

@@ -10,12 +10,12 @@ from itertools import pairwise
 from ...frontend import nodes as n
 from ...frontend.ast_walk import bound_names, children, walk
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.lexer import scan
 from ...frontend.parser import braces
 from ...frontend.parser.ast_builder import interpolate
 from ...frontend.parser.literals import string_value
-from ...frontend.regex_patterns import pattern_of
 from ...frontend.source import Source, Span
+from ...frontend.syntax.lexer import scan
+from ...frontend.syntax.regex_patterns import pattern_of
 from ...frontend.text_edits import Edit
 from ..context import CheckContext
 from .findings import insert, quiet, trap

@@ -12,20 +12,20 @@ from itertools import count, pairwise
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtins import BUILTINS
+from ...frontend.catalogue.builtins import BUILTINS
+from ...frontend.catalogue.operators import COMPARISONS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.lexer import scan
-from ...frontend.operators import COMPARISONS
-from ...frontend.pipes import as_written
-from ...frontend.printer import is_name
-from ...frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ...frontend.source import Source
+from ...frontend.syntax.lexer import scan
+from ...frontend.syntax.pipes import as_written
+from ...frontend.syntax.printer import is_name
 from ...frontend.text_edits import Edit
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import may_hold_function
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.name_resolution import may_hold_function
 from ...typecheck.model import MAPS, SCALARS, Type
-from ...typecheck.record_sizes import has_fixed_fields
+from ...typecheck.rules.record_sizes import has_fixed_fields
 from ..context import CheckContext
 from .calls import hidden_handler, is_update, may_append
 from .findings import BuiltinUse, builtin_uses, insert, trap

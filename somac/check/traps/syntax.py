@@ -7,11 +7,11 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import pairwise
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.operators import COMPARISONS
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.foreign_syntax import code_only
-from ...frontend.operators import COMPARISONS
-from ...frontend.printer import number_text
 from ...frontend.program import sections
+from ...frontend.syntax.foreign_syntax import code_only
+from ...frontend.syntax.printer import number_text
 from ...frontend.text_edits import Edit
 from ..context import CheckContext
 from .findings import trap

@@ -11,11 +11,11 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import bound_names
-from ...frontend.builtins import Effect
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.routes import route_of
+from ...resolve.annotations.routes import route_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
 from ..context import CheckContext
 from .findings import trap
 

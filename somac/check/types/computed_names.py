@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from somart.core.values.field_names import declared_field
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.spelling import nearest
 from ...plan.choices import is_listed, string_choices
 from ...plan.pipelines import pipelines_of
 from ...typecheck.context import quoted
 from ...typecheck.findings import ComputedName, Trap
-from ...typecheck.lost_types import UNCHECKED_NAME
+from ...typecheck.precision.lost_types import UNCHECKED_NAME
 from ..context import CheckContext, advice
 
 

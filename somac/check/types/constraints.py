@@ -11,13 +11,13 @@ from somart.core.values.scalars import SPELLINGS
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtin_types import formatted_types
-from ...frontend.constant_defaults import is_literal
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.constant_defaults import is_literal
+from ...frontend.expansion.wire_notes import FILE, OF_FIELDS, OF_PARAMETERS
 from ...frontend.program import Program
-from ...frontend.spelling import nearest
-from ...frontend.wire_notes import FILE, OF_FIELDS, OF_PARAMETERS
-from ...resolve.wire_options import is_file
+from ...resolve.annotations.wire_options import is_file
 from ..context import CheckContext, error
 from .literal_types import literal_fields, type_mismatches
 from .wire_options import check_wire_options
@@ -76,7 +76,7 @@ def _map_problem(param: n.Param, program: Program) -> str:
         return ""
     if any(type_mismatches(param.type, param.default, program)):  # another check reports it
         return ""
-    from ...resolve.constant_values import type_problem
+    from ...resolve.stored.constant_values import type_problem
 
     return type_problem(param, program)
 
@@ -101,8 +101,8 @@ def _default_problem(param: n.Param, program: Program) -> str:
     from somart.core.validation.codecs import Codecs
     from somart.core.validation.mismatch import TypeMismatch
 
-    from ...resolve.constant_values import NotConstant, default_of
-    from ...resolve.runtime_types import runtime_type
+    from ...resolve.stored.constant_values import NotConstant, default_of
+    from ...resolve.stored.runtime_types import runtime_type
 
     codec = Codecs(StoredTypes(formats=formats)).of(runtime_type(param.type))
     try:

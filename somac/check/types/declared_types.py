@@ -13,12 +13,12 @@ from somart.core.values.scalars import PRIMITIVES
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.builtin_types import FORMATTED, formatted_types
-from ...frontend.decimals import TYPE, has_decimals, names_decimal
+from ...frontend.base.spelling import misspelt
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.expansion.builtin_types import FORMATTED, formatted_types
+from ...frontend.expansion.decimals import TYPE, has_decimals, names_decimal
 from ...frontend.program import Program, sections
-from ...frontend.slot_operations import HIDDEN_FIELDS
-from ...frontend.spelling import misspelt
 from ...frontend.text_edits import Edit
 from ..context import CheckContext, advice, error
 from .literal_types import BUILT_IN, type_mismatches

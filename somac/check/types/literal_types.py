@@ -12,8 +12,8 @@ from somart.core.values.scalars import JSON_NATIVE
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
 from ...typecheck import model as t
 from ...typecheck.declarations import Declarations, Misfit
 from ...typecheck.model import Type

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
-from ...frontend.spelling import nearest
-from ...resolve.bodies import handler_bodies
+from ...resolve.code.bodies import handler_bodies
 from ..context import CheckContext, error
 
 

@@ -9,9 +9,9 @@ from enum import Enum
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ..context import CheckContext, advice, warning
 
 

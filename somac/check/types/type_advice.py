@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.foreign_syntax import library_hint
-from ...resolve.bodies import Body
-from ...resolve.call_syntax import is_pipe
+from ...frontend.syntax.foreign_syntax import library_hint
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import is_pipe
 from ...typecheck import ProgramTypes
 from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
 from ..context import CheckContext

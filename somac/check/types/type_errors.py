@@ -7,13 +7,13 @@ from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.pipes import as_written
-from ...frontend.printer import expr_text
 from ...frontend.source import Source, Span
+from ...frontend.syntax.pipes import as_written
+from ...frontend.syntax.printer import expr_text
 from ...frontend.text_edits import Edit
 from ...typecheck.context import quoted, truth_test
 from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
-from ...typecheck.members import POSITIONAL_INDEX
+from ...typecheck.rules.members import POSITIONAL_INDEX
 from ..context import CheckContext, advice
 
 _FOREIGN_SYNTAX = ("A340", "A342", "A347")

@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from somart.core.model.stored_types import NO_OPTIONS, WireOptions
 
 from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.expansion.wire_notes import CAMEL_CASE, IGNORE_UNKNOWN, OMIT_NULL, OTHER, TAG
 from ...frontend.program import Program
-from ...frontend.spelling import nearest
-from ...frontend.wire_notes import CAMEL_CASE, IGNORE_UNKNOWN, OMIT_NULL, OTHER, TAG
-from ...resolve.wire_options import wire_options
+from ...resolve.annotations.wire_options import wire_options
 from ..context import error
 
 _OF_RECORDS = {word: word for word in (IGNORE_UNKNOWN, CAMEL_CASE, OMIT_NULL)}

@@ -6,9 +6,9 @@ import os
 import time
 from pathlib import Path
 
-from ..input_files import changed_paths, sources_in
-from ..load import LoadResult
-from ..resolve.python_modules import own_files
+from ...input_files import changed_paths, sources_in
+from ...load import LoadResult
+from ...resolve.code.python_modules import own_files
 
 POLL_SECONDS = 0.5
 _MISSING, _FOLDER, _OUTDATED = 0, -1, -2  # in place of a modification time

@@ -75,7 +75,7 @@ def _failed(error: BaseException) -> int:
         return broken_pipe_exit_code()
     if isinstance(error, KeyboardInterrupt):
         return INTERRUPTED
-    from ..frontend.diagnostics import CompileError
+    from ...frontend.diagnostics import CompileError
     from .terminal import report_diagnostics
 
     if isinstance(error, CompileError):

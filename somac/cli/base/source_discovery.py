@@ -30,7 +30,7 @@ def unchecked_entry() -> str:
 
     The caller reports that in its own format. Raises CliUsageError outside a project.
     """
-    from ..manifest import load_manifest
+    from ...manifest import load_manifest
 
     folder = _project(Path())
     return str(folder / load_manifest(folder / MANIFEST)[0].package.entry)
@@ -47,8 +47,8 @@ def importing_entry(files: Sequence[str]) -> str | None:
     project = next((folder for folder in folders if (folder / MANIFEST).is_file()), None)
     if project is None:
         return None
-    from ..frontend.editions import edition_of
-    from ..manifest import load_manifest
+    from ...frontend.editions import edition_of
+    from ...manifest import load_manifest
 
     if not behaviours_of(edition_of(str(project / MANIFEST))).verify_summary:
         return None  # The files of an older project may be programs of their own.
@@ -56,7 +56,7 @@ def importing_entry(files: Sequence[str]) -> str | None:
     paths = [Path(file).resolve() for file in files]
     if not entry.is_file() or paths == [entry.resolve()]:
         return None
-    from ..load import load
+    from ...load import load
 
     loaded = load(os.path.relpath(entry))
     if loaded.program is None:  # Its errors are the answer for a file that is not beside it.
@@ -107,8 +107,8 @@ def _project(start: Path) -> Path:
 
 
 def entry_of(folder: Path) -> str:
-    from ..frontend.diagnostics import Severity
-    from ..manifest import load_manifest  # importing this takes longer than a cached check
+    from ...frontend.diagnostics import Severity
+    from ...manifest import load_manifest  # importing this takes longer than a cached check
 
     manifest, diagnostics = load_manifest(str(folder / MANIFEST))
     if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):

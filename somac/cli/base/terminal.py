@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from somart.operator_commands.terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from ..frontend.diagnostics import Diagnostic
+    from ...frontend.diagnostics import Diagnostic
 
 __all__ = [
     "print_error",
@@ -37,8 +37,8 @@ def use_colour() -> bool:
 
 def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
     """Print diagnostics on stderr with source excerpts. Return whether any is an error."""
-    from ..frontend.diagnostic_renderer import render
-    from ..frontend.diagnostics import Severity
+    from ...frontend.diagnostic_renderer import render
+    from ...frontend.diagnostics import Severity
 
     sys.stdout.flush()
     failed = False

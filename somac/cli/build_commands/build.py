@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, Any
 
 from somart.core.model.program_spec import FRONTEND_FOLDER, PYTHON_FOLDER
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.gc_pause import gc_paused
-from ..frontend.program import Program
-from ..resolve.python_modules import folder_of, own_files
-from ..resolve.scenario_helpers import without_helpers
-from .compile_pipeline import CompilationUnit, read_runnable, static_folder
-from .module_cache import Memo, module_cache
-from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.program import Program
+from ...resolve.code.python_modules import folder_of, own_files
+from ...resolve.code.scenario_helpers import without_helpers
+from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
+from ..pipeline.compile_pipeline import CompilationUnit, read_runnable, static_folder
+from ..pipeline.module_cache import Memo, module_cache
 
 if TYPE_CHECKING:
-    from ..codegen import GeneratedProgram
+    from ...codegen import GeneratedProgram
 
 STATIC = "static"
 
@@ -38,8 +38,8 @@ def build_package(
     verify: bool = False,
 ) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
-    from ..codegen.package import UnmanagedFilesError, shared_runtime_requirement, write_package
-    from ..deploy.settings import backend_conflict
+    from ...codegen.package import UnmanagedFilesError, shared_runtime_requirement, write_package
+    from ...deploy.settings import backend_conflict
     from .build_verification import report_verification, verification_of
 
     with progress("building"):
@@ -81,7 +81,7 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
     """Print an error and return True if the package would lack its front end."""
     if unit.manifest.serve.frontend is None:
         return False
-    from somart.core.http.frontend import INDEX, missing_index
+    from somart.core.http.routes.frontend import INDEX, missing_index
 
     root = unit.path.parent / unit.manifest.serve.frontend
     if os.path.isfile(root / INDEX):
@@ -91,7 +91,7 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
 
 
 def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
-    from ..check import check
+    from ...check import check
 
     findings = check(unit.program, unit.manifest)
     errors = [d for d in findings if d.severity is Severity.ERROR]
@@ -112,9 +112,9 @@ def _files(
     with_compiler: bool,
     backend: str | None,
 ) -> tuple[str, dict[str, str | bytes]]:
-    from ..codegen import generate
-    from ..codegen.certificate import certificate
-    from ..codegen.package import PackageOptions, package_files, package_name, project_name
+    from ...codegen import generate
+    from ...codegen.certificate import certificate
+    from ...codegen.package import PackageOptions, package_files, package_name, project_name
 
     runtime = "somart" if shared else "._somart"
     generated = generate(without_helpers(unit.program), unit.manifest, runtime=runtime)
@@ -162,8 +162,8 @@ def _formatted(
     generated: GeneratedProgram, names: dict[str, str], memo: Memo
 ) -> tuple[dict[str, str], dict[str, Any]]:
     """Return the modules formatted with black, and the source map adjusted to match."""
-    from ..codegen.package import format_module
-    from ..codegen.source_map import remap_extents, remap_lines
+    from ...codegen.package import format_module
+    from ...codegen.python.source_map import remap_extents, remap_lines
 
     modules: dict[str, str] = {}
     lines: dict[str, Any] = {}
@@ -194,7 +194,7 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
 
 def _static_files(root: Path, target: str) -> Iterator[tuple[str, bytes]]:
     """Yield the files that a node would serve from `root`, placed in the directory `target`."""
-    from somart.core.http.static_files import confine, is_private
+    from somart.core.http.routes.static_files import confine, is_private
 
     real_root = os.path.realpath(root)
 

@@ -12,26 +12,26 @@ from typing import Any
 
 from somart.core.protocols.capabilities import delivers
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Severity
-from ..frontend.program import Program
-from ..manifest import REQUIRE_PROOF, Manifest
-from ..reports.liveness_verdicts import with_liveness
-from ..reports.verdicts import with_verdicts
-from ..resolve.policies import policies_of
-from ..resolve.python_modules import python_calls
-from ..verify import verify
-from ..verify.data_rules import as_verified, has_properties
-from ..verify.findings import TIMED_OUT, VIOLATED
-from ..verify.json_report import summary
-from ..verify.model_cache import ModelCache
-from ..verify.report import PropertyVerdict, VerifyReport
-from ..verify.selection import required_selection
-from ..verify.waiting_states import LIVENESS
-from .certificate_cache import cached_verdicts, store_verdicts
-from .compile_pipeline import CompilationUnit
-from .result_cache import model_cache
-from .terminal import print_error, print_stderr
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Severity
+from ...frontend.program import Program
+from ...manifest import REQUIRE_PROOF, Manifest
+from ...reports.liveness_verdicts import with_liveness
+from ...reports.verdicts import with_verdicts
+from ...resolve.access.policies import policies_of
+from ...resolve.code.python_modules import python_calls
+from ...verify import verify
+from ...verify.data_rules import as_verified, has_properties
+from ...verify.logic.model_cache import ModelCache
+from ...verify.machines.waiting_states import LIVENESS
+from ...verify.results.findings import TIMED_OUT, VIOLATED
+from ...verify.results.json_report import summary
+from ...verify.results.report import PropertyVerdict, VerifyReport
+from ...verify.selection import required_selection
+from ..base.terminal import print_error, print_stderr
+from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
+from ..pipeline.compile_pipeline import CompilationUnit
+from ..pipeline.result_cache import model_cache
 
 Summary = dict[str, Any]
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from .compile_pipeline import read_runnable
-from .terminal import print_error, print_stderr, print_stdout, report_diagnostics
+from ..base.terminal import print_error, print_stderr, print_stdout, report_diagnostics
+from ..pipeline.compile_pipeline import read_runnable
 
 
 def deploy(
     kind: str, path: str, out: str | None, force: bool, postgres: bool = False, extras: bool = False
 ) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
-    from ..check.context import CheckContext
-    from ..check.storage.unshared_cells import check_unshared_cells
-    from ..deploy import (
+    from ...check.context import CheckContext
+    from ...check.storage.unshared_cells import check_unshared_cells
+    from ...deploy import (
         KINDS,
         WriteOutcome,
         deployment_spec,

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from somart.core.http.api_docs import document_of
-from somart.core.http.application import make_route_table, make_router
+from somart.core.http.api_description.api_docs import document_of
+from somart.core.http.servers.application import make_route_table, make_router
 from somart.core.validation.dispatcher import Dispatcher
 
-from .compile_cache import load_compiled
-from .terminal import print_error, print_stdout
+from ..base.terminal import print_error, print_stdout
+from ..pipeline.compile_cache import load_compiled
 
 
 def write_openapi(path: str, out: Path | None) -> int:

@@ -22,21 +22,21 @@ from somart.core.node.options import key_file_of
 from somart.operator_commands.backup import copy_backup, reason_of
 from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
 
-from ..data.export.backup_lines import BackupLines
-from ..data.export.backup_rows import BackupRows, Batch
-from ..data.export.file_directory import exported_files
-from ..data.export.source_rows import SourceRows
-from ..data.export.source_sqlite import fill_sqlite
-from ..data.export.sqlite_file import replace_tables, write_sqlite
-from ..data.export.tables import Tables
-from ..data.export.text_files import write_csv, write_json_lines
-from ..data.import_files import usual_directory
-from ..data.source_record import SourceRecord
-from ..data.sql.snapshot import is_postgres, is_sqlite
-from ..data.table_cells import sql_cell, text_cell
+from ...data.export.backup_lines import BackupLines
+from ...data.export.backup_rows import BackupRows, Batch
+from ...data.export.file_directory import exported_files
+from ...data.export.source_rows import SourceRows
+from ...data.export.source_sqlite import fill_sqlite
+from ...data.export.sqlite_file import replace_tables, write_sqlite
+from ...data.export.tables import Tables
+from ...data.export.text_files import write_csv, write_json_lines
+from ...data.import_files import usual_directory
+from ...data.source_record import SourceRecord
+from ...data.sql.snapshot import is_postgres, is_sqlite
+from ...data.table_cells import sql_cell, text_cell
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from .data_copy import copy_data
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
@@ -183,7 +183,7 @@ def _fill_source(output: DatabaseUrl | Path, rows: SourceRows) -> None:
     if isinstance(output, Path):
         fill_sqlite(output, rows)
     else:
-        from ..data.export.source_postgres import fill_postgres
+        from ...data.export.source_postgres import fill_postgres
 
         fill_postgres(output, rows)
 
@@ -206,7 +206,7 @@ def _write_tables(
         return defined
 
     if not isinstance(output, Path):
-        from ..data.export.postgres_tables import write_postgres
+        from ...data.export.postgres_tables import write_postgres
 
         write_postgres(output, options.schema, tables(), _warn)
         return
@@ -267,7 +267,7 @@ def _convert(
 
 def compiled_program(program: str) -> ProgramSpec:
     """Compile a source file. Raises SomaError, after printing its errors."""
-    from .compile_pipeline import compile_in_memory, read_runnable
+    from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
 
     unit = read_runnable(program)
     if unit is None:

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from .process_setup import CliUsageError
-from .source_discovery import MANIFEST, entry_of
-from .terminal import print_error
+from ..base.process_setup import CliUsageError
+from ..base.source_discovery import MANIFEST, entry_of
+from ..base.terminal import print_error
 
 _FILES = (b".cell", b".py", b".toml")
 

@@ -28,16 +28,16 @@ from somart.operator_commands.cluster import query_node
 from somart.operator_commands.http_commands import one_connection
 from somart.operator_commands.terminal import INTERRUPTED
 
-from ..data.bulk_load import BulkLoad
-from ..data.import_checksums import Comparison
-from ..data.import_options import ImportOptions
-from ..data.importer import Importer
-from ..data.source_record import RECORD_FILE
+from ...data.bulk_load import BulkLoad
+from ...data.import_checksums import Comparison
+from ...data.import_options import ImportOptions
+from ...data.importer import Importer
+from ...data.source_record import RECORD_FILE
+from ..base.process_setup import with_deep_stack
+from ..base.source_discovery import entry_of
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from .data_copy import DataCopy, copy_data
 from .export import compiled_program
-from .process_setup import with_deep_stack
-from .source_discovery import entry_of
-from .terminal import print_error, print_stderr, print_stdout, progress
 
 Transport = Callable[[Command], Status]
 

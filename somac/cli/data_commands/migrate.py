@@ -8,9 +8,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
-from ..frontend.gc_pause import gc_paused
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
+from ...frontend.base.gc_pause import gc_paused
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
     from somart.operator_commands.bus_client import NodeEndpoint
 
-    from ..data.data_check import DataCheck
-    from ..data.deploy_plan import DeployPlan
-    from ..data.findings import MigrationFinding
-    from ..frontend.program import Program
-    from .compile_pipeline import CompilationUnit
+    from ...data.data_check import DataCheck
+    from ...data.deploy_plan import DeployPlan
+    from ...data.findings import MigrationFinding
+    from ...frontend.program import Program
+    from ..pipeline.compile_pipeline import CompilationUnit
 
 Form = Literal["text", "json", "draft"]
 
@@ -82,8 +82,8 @@ def compare_sources(
     old: str, new: str, is_rollback: bool = False, is_unmerged: bool = False
 ) -> Report | None:
     """Return the report for two programs, or print their errors and return None."""
-    from .compile_pipeline import read, runnable, unit_of
-    from .module_cache import load_incrementally
+    from ..pipeline.compile_pipeline import read, runnable, unit_of
+    from ..pipeline.module_cache import load_incrementally
 
     before = runnable(unit_of(old, load_incrementally(old, copy_of=new)))
     after = before if old == new else runnable(read(new))
@@ -99,12 +99,12 @@ def compare_units(
     is_unmerged: bool = False,
 ) -> Report:
     """Return the report for two programs that can run."""
-    from ..data.deploy_plan import Deployed, plan_of
-    from ..data.exposed_fields import exposed_fields
-    from ..data.findings import NOTHING_COMPARED
-    from ..data.migration_check import compare, findings_of, versions_of
-    from ..data.removals import removals_between, without_removals
-    from ..data.schema_file import acknowledged_removals
+    from ...data.deploy_plan import Deployed, plan_of
+    from ...data.exposed_fields import exposed_fields
+    from ...data.findings import NOTHING_COMPARED
+    from ...data.migration_check import compare, findings_of, versions_of
+    from ...data.removals import removals_between, without_removals
+    from ...data.schema_file import acknowledged_removals
 
     new = after.program.source.path
     deployed, spec = before.spec, after.spec
@@ -140,7 +140,7 @@ def compare_units(
 
 def _compare_with_itself(program: str) -> Report | None:
     """Compare a file that is named as OLD too. Released versions have fixed what that prints."""
-    from ..data.findings import NOTHING_COMPARED
+    from ...data.findings import NOTHING_COMPARED
 
     if (report := compare_sources(program, program)) is None:
         return None
@@ -200,10 +200,10 @@ def _try_on_data(
     from somart.core.node.database_url import DatabaseUrl
     from somart.postgres.database_checks import check_program
 
-    from ..data.data_check import DataCheck
-    from ..data.findings import version_finding
-    from ..verify.data_rules import with_rules
-    from .compile_pipeline import compile_in_memory, read_runnable
+    from ...data.data_check import DataCheck
+    from ...data.findings import version_finding
+    from ...verify.data_rules import with_rules
+    from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
     from .data_copy import copy_data, members_of
 
     if (unit := read_runnable(new)) is None:
@@ -236,10 +236,10 @@ def _dry_run(check: DataCheck) -> Report:
     """Report on the rows. Of the declarations, show only what the plan does not summarize."""
     import trio
 
-    from ..data.access_findings import SIGN_IN_AGAIN, has_guards
-    from ..data.background_findings import reads_job_results
-    from ..data.deploy_plan import plan_of
-    from ..data.migration_check import findings_of
+    from ...data.access_findings import SIGN_IN_AGAIN, has_guards
+    from ...data.background_findings import reads_job_results
+    from ...data.deploy_plan import plan_of
+    from ...data.migration_check import findings_of
 
     deployed = trio.run(check.deployed)
     declared = findings_of(versions := check.versions(deployed.schema))
@@ -253,13 +253,13 @@ def _dry_run(check: DataCheck) -> Report:
 
 def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
-    from ..check import check
-    from ..frontend.diagnostics import Severity
-    from ..frontend.nodes import DataRule
-    from ..frontend.program import sections
-    from ..reports.rule_verification import proofs_of
-    from ..verify.data_rules import has_manifest_properties, has_properties
-    from .result_cache import model_cache
+    from ...check import check
+    from ...frontend.diagnostics import Severity
+    from ...frontend.nodes import DataRule
+    from ...frontend.program import sections
+    from ...reports.rule_verification import proofs_of
+    from ...verify.data_rules import has_manifest_properties, has_properties
+    from ..pipeline.result_cache import model_cache
 
     program, manifest = unit.program, unit.manifest
     rules = (rule for cell in program.all_cells for rule in sections(cell, DataRule))
@@ -308,9 +308,9 @@ def _print_plan(plan: DeployPlan) -> None:
 
 
 def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
-    from ..data.access_findings import SIGN_IN_AGAIN
-    from ..data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, NOTHING_COMPARED
-    from ..frontend.migration_files import as_written
+    from ...data.access_findings import SIGN_IN_AGAIN
+    from ...data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, NOTHING_COMPARED
+    from ...frontend.linking.migration_files import as_written
 
     for finding in findings:
         word = "warning" if finding.is_warning else _WORDS[finding.weight]

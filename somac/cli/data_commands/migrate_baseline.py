@@ -11,24 +11,24 @@ from typing import TYPE_CHECKING, NamedTuple
 from somart.core.errors import SomaError
 from somart.core.schema.model import Schema, schema_of
 
-from ..check import check
-from ..data.missing_migrations import History, MissingMigrations, Previous, migrations_in
-from ..data.schema_entries import entries_of, schema_from
-from ..data.schema_file import SchemaFile, parse_schema_file, read_schema_file, schema_path
-from ..frontend import nodes as n
-from ..frontend.ast_walk import rewrite
-from ..frontend.diagnostics import Severity
-from ..frontend.gc_pause import gc_paused
-from ..frontend.import_paths import MIGRATIONS
-from ..frontend.parser import ParseResult, parse
-from ..frontend.program import Program
-from ..frontend.source import Source
-from ..load import load
-from .compile_pipeline import CompilationUnit, unit_of
+from ...check import check
+from ...data.missing_migrations import History, MissingMigrations, Previous, migrations_in
+from ...data.schema_entries import entries_of, schema_from
+from ...data.schema_file import SchemaFile, parse_schema_file, read_schema_file, schema_path
+from ...frontend import nodes as n
+from ...frontend.ast_walk import rewrite
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.diagnostics import Severity
+from ...frontend.linking.import_paths import MIGRATIONS
+from ...frontend.parser import ParseResult, parse
+from ...frontend.program import Program
+from ...frontend.source import Source
+from ...load import load
+from ..base.terminal import print_error, report_diagnostics
+from ..pipeline.compile_pipeline import CompilationUnit, unit_of
+from ..pipeline.module_cache import load_incrementally
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
-from .module_cache import load_incrementally
-from .terminal import print_error, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec

@@ -10,18 +10,18 @@ from pathlib import Path
 from somart.core.errors import SomaError
 from somart.core.schema.model import schema_of
 
-from ..check.storage.migrations import migration_errors
-from ..data.findings import NOTHING_COMPARED, MigrationFinding, warning
-from ..data.missing_migrations import History
-from ..data.schema_entries import entries_of
-from ..data.schema_file import read_schema_file, schema_path
-from ..frontend.gc_pause import gc_paused
-from ..input_files import changed_paths
-from .compile_pipeline import CompilationUnit, runnable
+from ...check.storage.migrations import migration_errors
+from ...data.findings import NOTHING_COMPARED, MigrationFinding, warning
+from ...data.missing_migrations import History
+from ...data.schema_entries import entries_of
+from ...data.schema_file import read_schema_file, schema_path
+from ...frontend.base.gc_pause import gc_paused
+from ...input_files import changed_paths
+from ..base.terminal import print_error, print_stdout
+from ..pipeline.compile_pipeline import CompilationUnit, runnable
 from .git_revision import checked_out, has_program, is_revision
 from .migrate import Form, Report, compare_units, conclude
 from .migrate_baseline import Version, default_baseline, read_unit, version_of
-from .terminal import print_error, print_stdout
 
 _WRITE = "run `soma migrate --write`, and commit what it writes"
 _NO_PLAN = warning(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cache
 
-from ..data.copying_jobs import copying_jobs, is_backfilled
-from ..data.missing_migrations import MissingMigrations
-from ..frontend.program import Program
-from ..load import load
+from ...data.copying_jobs import copying_jobs, is_backfilled
+from ...data.missing_migrations import MissingMigrations
+from ...frontend.program import Program
+from ...load import load
 from .git_revision import checked_out, has_program, revisions_mentioning
 
 _SEARCHED_COMMITS = 10

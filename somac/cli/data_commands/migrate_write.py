@@ -19,37 +19,37 @@ from somart.core.schema.difference import Difference
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import KEY, SLOT, Schema, decode_record, schema_of
 
-from ..check import check
-from ..check.names.visibility import use_edit
-from ..data.field_changes import removals
-from ..data.findings import NOTHING_COMPARED, finding_of
-from ..data.missing_migrations import Previous, migrations_in
-from ..data.removals import JOB, Removal, removable_names, removals_between
-from ..data.schema_entries import entries_of, schema_from
-from ..data.schema_file import SchemaFile, read_schema_file, schema_path
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Severity
-from ..frontend.import_paths import MIGRATIONS, Root, use_text
-from ..frontend.migration_files import as_written
-from ..frontend.program import Program
-from ..frontend.source import Source
-from ..frontend.text_edits import apply_edits
-from ..load import load
-from .atomic_write import write_in_place
-from .compile_pipeline import CompilationUnit
+from ...check import check
+from ...check.names.visibility import use_edit
+from ...data.field_changes import removals
+from ...data.findings import NOTHING_COMPARED, finding_of
+from ...data.missing_migrations import Previous, migrations_in
+from ...data.removals import JOB, Removal, removable_names, removals_between
+from ...data.schema_entries import entries_of, schema_from
+from ...data.schema_file import SchemaFile, read_schema_file, schema_path
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Severity
+from ...frontend.linking.import_paths import MIGRATIONS, Root, use_text
+from ...frontend.linking.migration_files import as_written
+from ...frontend.program import Program
+from ...frontend.source import Source
+from ...frontend.text_edits import apply_edits
+from ...load import load
+from ..base.atomic_write import write_in_place
+from ..base.terminal import print_error, print_stdout, report_diagnostics
+from ..pipeline.compile_pipeline import CompilationUnit
+from ..pipeline.module_cache import load_incrementally
 from .data_copy import copy_data
 from .migrate import is_source_file
 from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
 from .migrate_removals import ask_about_jobs
-from .module_cache import load_incrementally
-from .terminal import print_error, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
     from somart.core.txn.program import ProgramSpec
     from somart.operator_commands.bus_client import NodeEndpoint
 
-    from ..data.migration_file import MigrationFile
+    from ...data.migration_file import MigrationFile
 
 
 def write_migrations(

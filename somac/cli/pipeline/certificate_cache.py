@@ -5,10 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from ..frontend.program import Program
-from ..manifest import Manifest
-from ..resolve.effects import reads_files_or_variables
-from ..resolve.python_modules import own_files
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...resolve.code.effects import reads_files_or_variables
+from ...resolve.code.python_modules import own_files
 from .result_cache import Digests, digests_read, load_cached, solver_fingerprint, store_with_digests
 
 

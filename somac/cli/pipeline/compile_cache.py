@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.model.program_spec import CellEvidence
 from somart.core.txn.program import ProgramSpec
 
-from ..compiled_program import CompiledModules
+from ...compiled_program import CompiledModules
 from .result_cache import load_cached, store_cached
 
 if TYPE_CHECKING:

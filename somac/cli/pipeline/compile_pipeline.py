@@ -7,19 +7,19 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.gc_pause import gc_paused
-from ..frontend.program import Program
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program
+from ..base.terminal import progress, report_diagnostics
 from .module_cache import load_incrementally
 from .result_cache import TemplateCache
-from .terminal import progress, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
 
-    from ..compiled_program import CompiledModules
-    from ..load import LoadResult
-    from ..manifest import Manifest
+    from ...compiled_program import CompiledModules
+    from ...load import LoadResult
+    from ...manifest import Manifest
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ def read(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | None:
 
 def unit_of(path: str, loaded: LoadResult) -> CompilationUnit | None:
     """Add the manifest to a loaded program, and print any diagnostics. Return None on errors."""
-    from ..manifest import load_manifest
+    from ...manifest import load_manifest
 
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return None
@@ -73,8 +73,8 @@ def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
 
     Warns about duplicate handlers and misspelled slot properties.
     """
-    from ..check.names.duplicate_declarations import duplicate_handlers
-    from ..check.storage.slot_properties import misspelt_on_slots
+    from ...check.names.duplicate_declarations import duplicate_handlers
+    from ...check.storage.slot_properties import misspelt_on_slots
 
     if unit is None or report_diagnostics(unit.errors):
         return None
@@ -90,17 +90,17 @@ def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
     In every edition, they include invalid `[native]` handlers, `each` loops, `later` statements and
     schedules, and invalid access annotations that would leave a handler open.
     """
-    from ..check.contracts.enforced_rules import enforcement_errors
-    from ..check.contracts.policies import policy_errors
-    from ..check.contracts.settings import setting_errors
-    from ..check.effects.each_loops import step_errors
-    from ..check.effects.jobs import later_errors
-    from ..check.effects.schedules import time_errors
-    from ..check.handlers.native_handlers import native_errors
-    from ..check.http.routes import route_errors
-    from ..check.names.unknown_annotations import access_errors
-    from ..check.storage.former_names import former_name_errors
-    from ..check.storage.migrations import migration_errors
+    from ...check.contracts.enforced_rules import enforcement_errors
+    from ...check.contracts.policies import policy_errors
+    from ...check.contracts.settings import setting_errors
+    from ...check.effects.each_loops import step_errors
+    from ...check.effects.jobs import later_errors
+    from ...check.effects.schedules import time_errors
+    from ...check.handlers.native_handlers import native_errors
+    from ...check.http.routes import route_errors
+    from ...check.names.unknown_annotations import access_errors
+    from ...check.storage.former_names import former_name_errors
+    from ...check.storage.migrations import migration_errors
 
     program = unit.program
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
@@ -108,7 +108,7 @@ def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
     errors += (*former_name_errors(program), *enforcement_errors(program), *policy_errors(program))
     errors += (*migration_errors(program, unit.manifest), *setting_errors(program))
     if program.has.resolved_names:
-        from ..check.passes import trap_errors
+        from ...check.passes import trap_errors
 
         errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
     return errors
@@ -126,7 +126,7 @@ def compile_in_memory(unit: CompilationUnit) -> ProgramSpec:
 
 def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
     """Compile a program for a tool that compares its rows with its source, so without `was`."""
-    from ..resolve.stored_names import without_former_names
+    from ...resolve.stored.stored_names import without_former_names
 
     return compile_in_memory(replace(unit, program=without_former_names(unit.program)))
 
@@ -134,8 +134,8 @@ def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
 @gc_paused()
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
     """Generate a program's modules."""
-    from ..codegen import generate, modules_of
-    from ..codegen.templates import cache_templates_in
+    from ...codegen import generate, modules_of
+    from ...codegen.python.templates import cache_templates_in
 
     cache_templates_in(TemplateCache())
     with progress("compiling"):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from somart.core.model.program_spec import CellEvidence
 from somart.core.model.step_labels import labelled
 
-from ..check.contracts.memory_budget import declared_bytes, handler_peaks, peak_of
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..reports.describe import promise_texts
-from ..resolve.name_resolution import Resolution, resolve
+from ...check.contracts.memory_budget import declared_bytes, handler_peaks, peak_of
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...reports.describe import promise_texts
+from ...resolve.code.name_resolution import Resolution, resolve
 
 
 def evidence_of(program: Program) -> dict[str, CellEvidence]:

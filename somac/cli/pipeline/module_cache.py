@@ -13,11 +13,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ..frontend.gc_pause import gc_paused
-from ..frontend.parser import ParseResult, parse
-from ..frontend.source import Source
-from ..frontend.tree_codec import decoded, encoded
-from ..load import LoadResult, load
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.parser import ParseResult, parse
+from ...frontend.source import Source
+from ...frontend.syntax.tree_codec import decoded, encoded
+from ...load import LoadResult, load
 from .result_cache import load_cached, store_with_digests
 
 Memo = Callable[[str, Callable[[], Any]], Any]

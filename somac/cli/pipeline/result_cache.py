@@ -22,12 +22,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.core.base.system import user_id
 
-from .. import __version__
-from ..input_files import Digests as Digests
-from ..input_files import changed_paths
+from ... import __version__
+from ...input_files import Digests as Digests
+from ...input_files import changed_paths
 
 if TYPE_CHECKING:
-    from ..verify.model_cache import ModelCache
+    from ...verify.logic.model_cache import ModelCache
 
 ENTRY_BYTES_MAX = 64 * 1024 * 1024  # of model results, which accumulate over edits
 CACHE_BYTES_MAX = 1024**3
@@ -98,7 +98,7 @@ def store_with_digests(
 @contextmanager
 def model_cache(path: str) -> Iterator[ModelCache]:
     """Yield the cache of a program's model checking results, and save new results on exit."""
-    from ..verify.model_cache import ModelCache
+    from ...verify.logic.model_cache import ModelCache
 
     memory = ModelCache(load_model_results(path), _shipped, partial(store_model_results, path))
     yield memory
@@ -106,13 +106,13 @@ def model_cache(path: str) -> Iterator[ModelCache]:
 
 
 def _shipped() -> dict[str, Any]:
-    from ..verify.precomputed_models import precomputed_results  # imports the models
+    from ...verify.precomputed_models import precomputed_results  # imports the models
 
     return precomputed_results()
 
 
 def load_model_results(path: str) -> dict[str, Any]:
-    """Return the results saved by this exact version for `somac.verify.model_cache`."""
+    """Return the results saved by this exact version for `somac.verify.logic.model_cache`."""
     try:
         with _models_file(path).open(encoding="utf-8") as file:
             found = json.loads(file.read(ENTRY_BYTES_MAX))
@@ -180,14 +180,14 @@ def _entry_file(path: str, form: str, whole: bool) -> Path:
 @cache
 def _compiler_fingerprint() -> str:
     """Return a fingerprint of the compiler's files, so that changing them invalidates the cache."""
-    package = Path(__file__).resolve().parent.parent
+    package = Path(__file__).resolve().parents[2]
     return _fingerprint([package], below=True)
 
 
 @cache
 def _full_fingerprint() -> str:
     """Return a fingerprint of the whole compiler and runtime."""
-    package = Path(__file__).resolve().parent.parent
+    package = Path(__file__).resolve().parents[2]
     roots = [package, package.parent / "somart"]
     if not (package / "templates").is_dir():  # in a checkout, they are next to the package
         roots.append(package.parent / "templates")

@@ -20,11 +20,11 @@ from somart.core.validation.request_type import COMMAND_LINE, request_value, wit
 from somart.core.validation.sum_types import SumType
 from somart.core.values.json_codec import InvalidJSON, keeping_digits
 
-from ..frontend import nodes as n
-from ..frontend.cell_guards import MAIN
-from ..frontend.program import Program, bare_name, handlers_of, sections
-from ..frontend.spelling import nearest
-from ..resolve.routes import serving_candidates
+from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
+from ...frontend.declarations.cell_guards import MAIN
+from ...frontend.program import Program, bare_name, handlers_of, sections
+from ...resolve.annotations.routes import serving_candidates
 
 if TYPE_CHECKING:
     from somart.core.errors import SomaError
@@ -138,7 +138,7 @@ def _choose_inside(
 
 
 def _may_change(program: Program, entry: EntryCall) -> bool:
-    from ..codegen import may_change
+    from ...codegen import may_change
 
     found = _find(program, entry)
     return found is None or is_recorded(program, entry) or may_change(program, found[1])

@@ -17,15 +17,15 @@ from typing import TYPE_CHECKING, Any
 from somart.core.base.system import optional_module
 from somart.operator_commands.terminal import next_input
 
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.lexer import scan
-from ..frontend.source import Source, Span
-from ..frontend.spelling import nearest
-from ..load import load, load_text
-from ..manifest import Manifest
-from .check import foreign_syntax_warnings
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_hint, print_stdout, report_diagnostics
+from ...frontend.base.spelling import nearest
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.source import Source, Span
+from ...frontend.syntax.lexer import scan
+from ...load import load, load_text
+from ...manifest import Manifest
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_hint, print_stdout, report_diagnostics
+from ..source_commands.check import foreign_syntax_warnings
 
 if TYPE_CHECKING:
     from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -69,8 +69,8 @@ class InteractiveSession:
 
     def names(self) -> list[str]:
         """Return the session's variables, handlers and slots, and the builtins, sorted."""
-        from ..frontend.builtins import BUILTINS
-        from ..frontend.program import handlers_of, slots_of
+        from ...frontend.catalogue.builtins import BUILTINS
+        from ...frontend.program import handlers_of, slots_of
 
         program = load_text("\n".join(self.cells.values()), "repl").program
         cells = () if program is None else program.live
@@ -125,7 +125,7 @@ class InteractiveSession:
             self._call(spec, names)
 
     def _compile(self, handler: str, line: str) -> ProgramSpec | None:
-        from ..codegen import generate, load_in_memory
+        from ...codegen import generate, load_in_memory
 
         source = "\n".join([*self.cells.values(), f"cell ReplSession {{ {handler} }}"])
         loaded = load_text(source, "repl")

@@ -18,11 +18,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..load import os_message
-from .compile_pipeline import compile_in_memory, read_runnable
-from .process_setup import with_deep_stack
-from .source_discovery import log_path_of
-from .terminal import print_error, print_stderr, print_stdout
+from ...load import os_message
+from ..base.process_setup import with_deep_stack
+from ..base.source_discovery import log_path_of
+from ..base.terminal import print_error, print_stderr, print_stdout
+from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
 
 if TYPE_CHECKING:
     from somart.core.executor.app import App

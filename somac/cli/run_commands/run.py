@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from somart.operator_commands.terminal import INTERRUPTED
 
-from ..load import LoadResult
-from ..resolve.project_tests import with_test_files
-from .check import foreign_syntax_warnings
-from .compile_pipeline import compile_in_memory, read_runnable, runnable, unit_of
-from .module_cache import load_incrementally
-from .process_setup import with_deep_stack
-from .source_discovery import log_path_of
-from .terminal import print_error, print_hint, print_stderr, progress
+from ...load import LoadResult
+from ...resolve.code.project_tests import with_test_files
+from ..base.process_setup import with_deep_stack
+from ..base.source_discovery import log_path_of
+from ..base.terminal import print_error, print_hint, print_stderr, progress
+from ..pipeline.compile_pipeline import compile_in_memory, read_runnable, runnable, unit_of
+from ..pipeline.module_cache import load_incrementally
+from ..source_commands.check import foreign_syntax_warnings
 
 if TYPE_CHECKING:
     from somart.cell_tests.entry import TestResult
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from somart.core.values import Value
     from somart.operator_commands.parameters import StatedUser
 
-    from ..frontend.program import Program
+    from ...frontend.program import Program
     from .handler_selection import Call, InteriorRun
 
 DATA_DIR = ".soma_data"
@@ -82,7 +82,7 @@ def test_program(tests: CellTestOptions) -> int:
 
 def watch_tests(tests: CellTestOptions) -> int:
     """Run the tests, and rerun them whenever the program changes, until Ctrl-C."""
-    from .file_watcher import FileWatcher
+    from ..base.file_watcher import FileWatcher
 
     while True:
         main, also = with_test_files(tests.path)

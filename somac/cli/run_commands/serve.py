@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from .source_discovery import stored_program
+from ..base.source_discovery import stored_program
 
 
 def serve_parser() -> ArgumentParser:
@@ -43,7 +43,7 @@ def serve(words: Sequence[str]) -> int:
         from somart.core.node.options import options_of
         from somart.core.node.process import serve_program
 
-        from .compile_cache import inherited_program, load_compiled
+        from ..pipeline.compile_cache import inherited_program, load_compiled
         from .port_handover import inherit_port
     finally:
         gc.enable()

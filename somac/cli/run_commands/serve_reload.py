@@ -10,15 +10,15 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
 
-from ..frontend.diagnostics import CompileError, Diagnostic, Severity
-from ..frontend.gc_pause import gc_paused
-from .compile_cache import compile_and_cache, hand_over
-from .compile_pipeline import CompilationUnit, runnable, unit_of
-from .file_watcher import FileWatcher
-from .module_cache import load_incrementally
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.diagnostics import CompileError, Diagnostic, Severity
+from ..base.file_watcher import FileWatcher
+from ..base.process_setup import explain_failure
+from ..base.terminal import print_stderr, report_diagnostics
+from ..pipeline.compile_cache import compile_and_cache, hand_over
+from ..pipeline.compile_pipeline import CompilationUnit, runnable, unit_of
+from ..pipeline.module_cache import load_incrementally
 from .port_handover import WatchedServer
-from .process_setup import explain_failure
-from .terminal import print_stderr, report_diagnostics
 
 MISUSE = 2  # exit code for a usage error
 
@@ -93,7 +93,7 @@ def _tolerated_errors(unit: CompilationUnit) -> dict[str, Diagnostic]:
 
     An older edition is served despite such errors, so only new ones block a reload.
     """
-    from ..check import check
+    from ...check import check
 
     if unit.program.has.checked_before_run:
         return {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from .terminal import print_error, print_stderr, print_stdout
+from ..base.terminal import print_error, print_stderr, print_stdout
 
 
 def new_key(user: str, roles: Sequence[str], keys: Path | None, claims: str | None = None) -> int:

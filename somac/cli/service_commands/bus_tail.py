@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from somart.operator_commands.bus_client import NodeEndpoint, with_bus
 
-from .terminal import print_stderr, print_stdout
+from ..base.terminal import print_stderr, print_stdout
 
 if TYPE_CHECKING:
     from somart.core.bus.channel import Channel

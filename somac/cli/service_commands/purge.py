@@ -11,7 +11,7 @@ from somart.core.errors import SomaError
 from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.cluster import query_node, report_no_response
 
-from .terminal import print_error, print_stdout, progress
+from ..base.terminal import print_error, print_stdout, progress
 
 _SECONDS = 6 * limits.PURGE_SECONDS
 """How long one step may take on one node."""
@@ -72,7 +72,7 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
 def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
     from somart.core.node.options import database_of
     from somart.postgres.sharded.identity import require_all_shards
-    from somart.postgres.store.purge import purge_database
+    from somart.postgres.store.administration.purge import purge_database
 
     given = database_of(endpoint.database)
     assert given is not None, "the steps were signed with its key"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from .terminal import print_error, print_stderr, print_stdout, progress
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl

@@ -17,7 +17,7 @@ from somart.core.base.log_escaping import printable
 from somart.operator_commands.http_commands import node_opener, page_url
 from somart.operator_commands.terminal import INTERRUPTED
 
-from .terminal import print_error, print_stdout
+from ..base.terminal import print_error, print_stdout
 
 REFRESH_SECONDS = 2.0
 _RESPONSE_SECONDS = 10.0

@@ -9,15 +9,15 @@ from functools import partial
 
 from somart.core.base.editions import behaviours_of
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.gc_pause import gc_paused
-from ..frontend.program import Program
-from ..input_files import Digests
-from ..resolve.project_tests import with_test_files
-from ..resolve.python_modules import python_calls
-from .process_setup import with_deep_stack
-from .result_cache import CheckOutput, cached_outcome, store_outcome
-from .terminal import progress, use_colour
+from ...frontend.base.gc_pause import gc_paused
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.program import Program
+from ...input_files import Digests
+from ...resolve.code.project_tests import with_test_files
+from ...resolve.code.python_modules import python_calls
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import progress, use_colour
+from ..pipeline.result_cache import CheckOutput, cached_outcome, store_outcome
 
 _ESTIMATES = ("N194", "E195", "N197")
 _ESTIMATE_NOTE = (
@@ -65,12 +65,12 @@ def check_outcome(
     path: str, as_json: bool, strict: bool = False
 ) -> tuple[CheckOutput, Digests | None]:
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
-    from ..check import check
-    from ..check.report import fails, full_report, json_report, text_report
-    from ..check.storage.query_costs import with_bounds_enforced
-    from ..frontend.editions import edition_of
-    from ..manifest import load_manifest
-    from .module_cache import load_incrementally
+    from ...check import check
+    from ...check.report import fails, full_report, json_report, text_report
+    from ...check.storage.query_costs import with_bounds_enforced
+    from ...frontend.editions import edition_of
+    from ...manifest import load_manifest
+    from ..pipeline.module_cache import load_incrementally
 
     loaded = load_incrementally(*with_test_files(path))
     manifest, about_manifest = load_manifest(path)
@@ -120,8 +120,8 @@ def check_outcome(
 
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     """Return the diagnostics about foreign syntax, for a program that is run without `check`."""
-    from ..check import check
-    from ..manifest import Manifest
+    from ...check import check
+    from ...manifest import Manifest
 
     return [d for d in check(program, Manifest()) if d.foreign]
 
@@ -134,7 +134,7 @@ def _read(program: Program) -> Digests | None:
 
 
 def _rendered(diagnostics: Sequence[Diagnostic]) -> str:
-    from ..frontend.diagnostic_renderer import render
+    from ...frontend.diagnostic_renderer import render
 
     return "".join(f"{render(d, colour=use_colour())}\n" for d in diagnostics)
 
@@ -156,7 +156,7 @@ def is_advice(diagnostic: Diagnostic) -> bool:
 
 def parse_files(paths: Sequence[str]) -> int:
     """Run `soma parse FILE…`, printing `ok PATH` or `error PATH: message` for each file."""
-    from ..load import load
+    from ...load import load
 
     failed = False
     for path in paths:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from importlib.resources import files
 from pathlib import Path
 
-from .compile_pipeline import read
-from .terminal import print_error, print_stdout
+from ..base.terminal import print_error, print_stdout
+from ..pipeline.compile_pipeline import read
 
 
 def print_language() -> int:
@@ -17,8 +17,8 @@ def print_language() -> int:
 
 def document_program(path: str, out: Path) -> int:
     """Run `soma doc FILE -o DIR`: write a page that a browser can open without a server."""
-    from ..docgen.program_page import program_page
-    from ..docgen.static_site import write_site
+    from ...docgen.program_page import program_page
+    from ...docgen.static_site import write_site
 
     unit = read(path)
     if unit is None:

@@ -6,12 +6,12 @@ import json
 from functools import partial
 from pathlib import Path
 
-from ..autofix import Fix, apply_edits, find_fixes, token_fixes
-from ..load import load, load_text, os_message, read_source
-from .atomic_write import write_in_place
+from ...autofix import Fix, apply_edits, find_fixes, token_fixes
+from ...load import load, load_text, os_message, read_source
+from ..base.atomic_write import write_in_place
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stdout, report_diagnostics
 from .check import check_program
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_stdout, report_diagnostics
 from .upgrade import keep_digests, programs_with_migrations, upgrade
 
 
@@ -68,9 +68,9 @@ def _print_fixes(fixes: tuple[Fix, ...], path: str) -> None:
 
 def json_report(fixes: tuple[Fix, ...], path: str) -> str:
     """Return the applied fixes and the remaining diagnostics as indented JSON."""
-    from ..check import check
-    from ..check.report import json_report as check_report
-    from ..manifest import load_manifest
+    from ...check import check
+    from ...check.report import json_report as check_report
+    from ...manifest import load_manifest
     from .check import is_advice
 
     program = load(path).program

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from somart.core.base.text_decoding import encode_like
 
-from ..formatter import format_text
-from ..input_files import sources_below
-from ..load import decode_source, os_message, read_source
-from .atomic_write import write_in_place
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_stdout, report_diagnostics
+from ...formatter import format_text
+from ...input_files import sources_below
+from ...load import decode_source, os_message, read_source
+from ..base.atomic_write import write_in_place
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stdout, report_diagnostics
 
 STDIN = "-"
 

@@ -6,16 +6,16 @@ import json
 import re
 from pathlib import Path
 
-from .compile_pipeline import read
-from .terminal import print_error, print_stdout, report_diagnostics
+from ..base.terminal import print_error, print_stdout, report_diagnostics
+from ..pipeline.compile_pipeline import read
 
 _LOCATION = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
 
 
 def show_tree(path: str) -> int:
     """Run `soma ast FILE`: print the syntax tree as indented text."""
-    from ..frontend.ast_dump import dump
-    from ..load import load
+    from ...frontend.syntax.ast_dump import dump
+    from ...load import load
 
     loaded = load(path)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
@@ -27,7 +27,7 @@ def show_tree(path: str) -> int:
 
 def show_description(path: str) -> int:
     """Run `soma describe FILE`: print cells, handlers, slots and state machines as JSON."""
-    from ..reports.describe import describe
+    from ...reports.describe import describe
 
     unit = read(path)
     if unit is None:
@@ -38,7 +38,7 @@ def show_description(path: str) -> int:
 
 def show_properties() -> int:
     """Run `soma props`: print the slot properties and their rules."""
-    from ..reports.describe import props_text
+    from ...reports.describe import props_text
 
     print_stdout(props_text())
     return 0
@@ -46,10 +46,10 @@ def show_properties() -> int:
 
 def explain_code(code: str, as_json: bool = False) -> int:
     """Run `soma explain` on a diagnostic (`E012`), builtin (`split`) or line (`app.cell:41`)."""
-    from ..check.codes import CODES
-    from ..frontend.spelling import nearest
-    from ..reference.entries import entries
-    from ..reference.page import format_entry
+    from ...check.codes import CODES
+    from ...frontend.base.spelling import nearest
+    from ...reference.entries import entries
+    from ...reference.page import format_entry
 
     if (location := _LOCATION.fullmatch(code)) is not None:
         return _explain_reads(location["path"], location["line"], as_json)
@@ -77,7 +77,7 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     """Print the query plans and shards of one line, or of the whole program if `line` is None."""
     from somart.core.model.step_labels import labelled, with_labels
 
-    from ..reports.query_plans import plans_json, plans_text
+    from ...reports.query_plans import plans_json, plans_text
 
     unit = read(path)
     if unit is None:
@@ -96,9 +96,9 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
 
 def show_tokens(path: str) -> int:
     """Run `soma tokens FILE`: print each token with its position and kind, for debugging."""
-    from ..frontend.lexer import scan
-    from ..frontend.source import Source
-    from ..load import os_message, read_source
+    from ...frontend.source import Source
+    from ...frontend.syntax.lexer import scan
+    from ...load import os_message, read_source
 
     try:
         source = Source(path, read_source(Path(path)))

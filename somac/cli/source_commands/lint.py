@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from functools import partial
 
-from ..linter import json_report, lint, text_report
-from ..load import load
-from .process_setup import with_deep_stack
-from .terminal import print_stdout, report_diagnostics
+from ...linter import json_report, lint, text_report
+from ...load import load
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_stdout, report_diagnostics
 
 
 def lint_program(path: str, as_json: bool) -> int:

@@ -8,13 +8,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..frontend.spelling import nearest
-from .terminal import print_error, print_stdout, progress
+from ...frontend.base.spelling import nearest
+from ..base.terminal import print_error, print_stdout, progress
 
 if TYPE_CHECKING:
-    from ..data.sql.selection import Selection
+    from ...data.sql.selection import Selection
 
-STARTERS = Path(__file__).resolve().parents[1] / "starters"
+STARTERS = Path(__file__).resolve().parents[2] / "starters"
 IGNORED = ".soma_data/\ndist/\n__pycache__/\nnode_modules/\n.env\n*.key\n"
 IGNORED_BY_FRONT_END = "openapi.json\nopenapi.d.ts\n"
 LANGUAGE_HINT = (
@@ -62,10 +62,10 @@ def _from_database(folder: Path, source: str, selection: Selection | None) -> in
     from somart.core.base.log_escaping import printable
     from somart.core.errors import SomaError
 
-    from ..data.source_record import SourceRecord, respelled_names
-    from ..data.sql.program_writer import ProgramWriter
-    from ..data.sql.selection import Selection
-    from ..data.sql.snapshot import is_postgres, open_snapshot
+    from ...data.source_record import SourceRecord, respelled_names
+    from ...data.sql.program_writer import ProgramWriter
+    from ...data.sql.selection import Selection
+    from ...data.sql.snapshot import is_postgres, open_snapshot
 
     try:
         with progress("reading the database"), open_snapshot(source) as database:
@@ -97,8 +97,8 @@ def _from_database(folder: Path, source: str, selection: Selection | None) -> in
 
 def _write_manifest(folder: Path, template: str) -> None:
     """Write soma.toml, naming the project and its Python package after the folder."""
-    from ..codegen.package import package_name
-    from ..codegen.runtime_vendoring import REQUIREMENTS
+    from ...codegen.package import package_name
+    from ...codegen.runtime_vendoring import REQUIREMENTS
 
     name = folder.resolve().name
     package = package_name(name)

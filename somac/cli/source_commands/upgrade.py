@@ -9,37 +9,37 @@ from pathlib import Path
 
 from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
 
-from ..autofix import Fix
-from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
-from ..autofix.edition_upgrade import upgrade_fixes, with_edition
-from ..autofix.migration_digests import digest_fixes
-from ..autofix.private_names import private_name_fixes
-from ..autofix.typed_helpers import typed_helper_fixes
-from ..check import check
-from ..check.context import CheckContext
-from ..check.contracts.policies import check_policies
-from ..check.effects.workflow_secrets import check_workflow_secrets
-from ..check.legacy.changes import silent_changes
-from ..check.names.import_order import check_import_order
-from ..check.names.visibility import check_visibility
-from ..check.storage.query_costs import check_queries
-from ..check.storage.unshared_cells import check_unshared_cells
-from ..check.traps.passes import find_traps
-from ..check.traps.propagation import check_propagation
-from ..check.traps.responses import check_responses
-from ..check.traps.slot_kinds import check_slot_kinds
-from ..check.traps.synonyms import check_synonyms
-from ..check.types.type_errors import positional_indexes
-from ..formatter import format_text
-from ..frontend import limits
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
-from ..frontend.program import Program
-from ..load import LoadResult, load, load_text, read_source
-from ..manifest import load_manifest
-from ..resolve.routes import served_cell
-from .atomic_write import write_in_place
-from .terminal import print_stderr, report_diagnostics
+from ...autofix import Fix
+from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
+from ...autofix.edition_upgrade import upgrade_fixes, with_edition
+from ...autofix.migration_digests import digest_fixes
+from ...autofix.private_names import private_name_fixes
+from ...autofix.typed_helpers import typed_helper_fixes
+from ...check import check
+from ...check.context import CheckContext
+from ...check.contracts.policies import check_policies
+from ...check.effects.workflow_secrets import check_workflow_secrets
+from ...check.legacy.changes import silent_changes
+from ...check.names.import_order import check_import_order
+from ...check.names.visibility import check_visibility
+from ...check.storage.query_costs import check_queries
+from ...check.storage.unshared_cells import check_unshared_cells
+from ...check.traps.passes import find_traps
+from ...check.traps.propagation import check_propagation
+from ...check.traps.responses import check_responses
+from ...check.traps.slot_kinds import check_slot_kinds
+from ...check.traps.synonyms import check_synonyms
+from ...check.types.type_errors import positional_indexes
+from ...formatter import format_text
+from ...frontend.base import limits
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
+from ...frontend.program import Program
+from ...load import LoadResult, load, load_text, read_source
+from ...manifest import load_manifest
+from ...resolve.annotations.routes import served_cell
+from ..base.atomic_write import write_in_place
+from ..base.terminal import print_stderr, report_diagnostics
 
 Texts = dict[Path, str]
 

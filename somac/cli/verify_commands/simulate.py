@@ -12,11 +12,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..frontend.program import Program, handlers_of
-from ..manifest import VERIFY_KEYS
-from .compile_pipeline import compile_for_models, read_runnable
-from .process_setup import with_deep_stack
-from .terminal import print_error, print_stderr, print_stdout, progress
+from ...frontend.program import Program, handlers_of
+from ...manifest import VERIFY_KEYS
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
+from ..pipeline.compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
     from somart.core.protocols.wire.cluster_config import ClusterConfig
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
         StateMachineRules,
     )
 
-    from ..manifest import Manifest
+    from ...manifest import Manifest
 
 
 MINUTES_MOST = 100_000
@@ -203,7 +203,7 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
     from somart.sim.entry import entry_points_of
 
-    from ..resolve.runtime_types import runtime_type
+    from ...resolve.stored.runtime_types import runtime_type
 
     types = {
         (cell.name, name): [runtime_type(param.type) for param in handler.params]

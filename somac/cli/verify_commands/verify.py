@@ -17,24 +17,24 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.base.editions import behaviours_of
 from somart.operator_commands.terminal import INTERRUPTED
 
-from .process_setup import with_deep_stack
-from .result_cache import (
+from ..base.process_setup import with_deep_stack
+from ..base.source_discovery import importing_entry
+from ..base.terminal import print_error as report_error
+from ..base.terminal import print_stderr, progress, report_diagnostics, use_colour
+from ..pipeline.result_cache import (
     Digests,
     load_cached,
     model_cache,
     solver_fingerprint,
     store_cached,
 )
-from .source_discovery import importing_entry
-from .terminal import print_error as report_error
-from .terminal import print_stderr, progress, report_diagnostics, use_colour
 
 if TYPE_CHECKING:
-    from ..frontend.diagnostics import Diagnostic
-    from ..frontend.program import Program
-    from ..manifest import Manifest
-    from ..verify.report import VerifyReport
-    from ..verify.selection import Selection
+    from ...frontend.diagnostics import Diagnostic
+    from ...frontend.program import Program
+    from ...manifest import Manifest
+    from ...verify.results.report import VerifyReport
+    from ...verify.selection import Selection
     from .verify_deep import DeepExploration
 
 PAGE, TEXT, JSON = "page", "text", "json"
@@ -78,7 +78,7 @@ def _reports_as_on_terminal(path: str) -> bool:
         return True
     if not (Path(path).parent / "soma.toml").exists():  # keeps a cache hit free of the front end
         return False
-    from ..frontend.editions import edition_of
+    from ...frontend.editions import edition_of
 
     return behaviours_of(edition_of(path)).verify_summary
 
@@ -138,7 +138,7 @@ def _test_files(path: str) -> tuple[Path, ...]:
     """Return the files in `tests/` that belong to a program."""
     if not (Path(path).parent / "tests").is_dir():  # keeps a cache hit free of the front end
         return ()
-    from ..resolve.project_tests import with_test_files
+    from ...resolve.code.project_tests import with_test_files
 
     main, files = with_test_files(path)
     return files if main == path else ()
@@ -219,13 +219,13 @@ class _VerifyRun:
         """Return the report on the files, or None if one of them or the manifest cannot be read."""
         from dataclasses import replace  # slow to import, and not needed on a cache hit
 
-        from ..frontend.diagnostics import Severity
-        from ..manifest import load_manifest
-        from ..verify import verify
-        from ..verify.findings import TIMED_OUT
-        from ..verify.json_report import summary
-        from .certificate_cache import store_verdicts
-        from .module_cache import load_incrementally
+        from ...frontend.diagnostics import Severity
+        from ...manifest import load_manifest
+        from ...verify import verify
+        from ...verify.results.findings import TIMED_OUT
+        from ...verify.results.json_report import summary
+        from ..pipeline.certificate_cache import store_verdicts
+        from ..pipeline.module_cache import load_incrementally
 
         programs = []
         for path in self.paths:
@@ -267,7 +267,7 @@ class _VerifyRun:
         self, programs: Sequence[Program], checked: Sequence[Sequence[Diagnostic]], options: Wanted
     ) -> bool:
         """Report the errors of `check`, and return whether the verification can still pass."""
-        from ..frontend.diagnostics import Severity
+        from ...frontend.diagnostics import Severity
 
         compiles = True
         for path, program, diagnostics in zip(self.paths, programs, checked, strict=True):
@@ -288,9 +288,9 @@ class _VerifyRun:
         self, program: Program, manifest: Manifest
     ) -> tuple[Program, Sequence[Diagnostic]]:
         """Return the program with the test files that guide its search, and its diagnostics."""
-        from ..check import check
-        from ..frontend.diagnostics import Severity
-        from .module_cache import load_incrementally
+        from ...check import check
+        from ...frontend.diagnostics import Severity
+        from ..pipeline.module_cache import load_incrementally
 
         if files := _test_files(program.source.path):
             loaded = load_incrementally(program.source.path, files)
@@ -317,11 +317,11 @@ class _VerifyRun:
         options: Wanted,
     ) -> VerifyReport:
         """Add the verdicts on a program's data. One with check errors cannot be explored."""
-        from ..frontend.diagnostics import Severity
-        from ..reports.liveness_verdicts import without_liveness
-        from ..reports.rule_errors import with_unknown_names
-        from ..reports.verdicts import with_verdicts, without_verdicts
-        from ..verify.data_rules import as_verified
+        from ...frontend.diagnostics import Severity
+        from ...reports.liveness_verdicts import without_liveness
+        from ...reports.rule_errors import with_unknown_names
+        from ...reports.verdicts import with_verdicts, without_verdicts
+        from ...verify.data_rules import as_verified
         from .verify_progress import early_verdicts
 
         if any(one.severity is Severity.ERROR for one in checked):
@@ -354,8 +354,8 @@ class _VerifyRun:
 
     def has_errors(self, diagnostics: Sequence[Diagnostic]) -> bool:
         """Return whether there is an error. If so, print the diagnostics; else queue them."""
-        from ..frontend.diagnostic_renderer import render
-        from ..frontend.diagnostics import Severity
+        from ...frontend.diagnostic_renderer import render
+        from ...frontend.diagnostics import Severity
 
         if any(found.severity is Severity.ERROR for found in diagnostics):
             sys.stderr.write("" if self.quiet else "".join(self.preamble))
@@ -366,7 +366,7 @@ class _VerifyRun:
     def shown(self, report: VerifyReport, full: bool) -> Any:
         """Return the summary page, or the alternating stdout and stderr parts."""
         if self.form == PAGE:
-            from ..verify.finding_messages import summarize_report
+            from ...verify.results.finding_messages import summarize_report
             from .verify_summary import summary_from_report
 
             return summary_from_report(summarize_report(report), self.mistakes, report.scope_notes)
@@ -375,8 +375,8 @@ class _VerifyRun:
 
 def _selection(program: Program, manifest: Manifest, options: Wanted) -> Selection | None:
     """Return what the options select. Print an error and return None if one names nothing."""
-    from ..verify.data_rules import as_verified
-    from ..verify.selection import SelectionError, select
+    from ...verify.data_rules import as_verified
+    from ...verify.selection import SelectionError, select
 
     ruled = as_verified(program, manifest)[0]
     try:
@@ -387,7 +387,7 @@ def _selection(program: Program, manifest: Manifest, options: Wanted) -> Selecti
 
 
 def _parts(report: VerifyReport, preamble: str, as_json: bool, full: bool) -> list[list[str]]:
-    from ..verify import json_report, text_report
+    from ...verify.results import json_report, text_report
 
     before = preamble + "".join(f"{line}\n" for line in text_report.headlines(report))
     text = json_report.json_report(report) if as_json else ""
@@ -410,8 +410,8 @@ def _parts(report: VerifyReport, preamble: str, as_json: bool, full: bool) -> li
 
 def _sources(programs: Sequence[Program]) -> Digests | None:
     """Return the programs' files, or None if they depend on packages, other files or variables."""
-    from ..resolve.effects import reads_files_or_variables
-    from ..resolve.python_modules import python_calls
+    from ...resolve.code.effects import reads_files_or_variables
+    from ...resolve.code.python_modules import python_calls
 
     if any(True for program in programs for _ in python_calls(program)):
         return None
@@ -424,7 +424,7 @@ def _as_error(finding: Diagnostic) -> Diagnostic:
     """Turn the warning about a missing package name into an error, as `verify` requires one."""
     from dataclasses import replace
 
-    from ..frontend.diagnostics import Severity
+    from ...frontend.diagnostics import Severity
 
     if finding.code != "W271":
         return finding
@@ -441,12 +441,12 @@ def _runtime_supports(capability: str) -> bool:
 
 def _emit(report: VerifyReport, source: Path, folder: Path) -> bool:
     """Write a test for each counterexample. Print an error and return False on failure."""
-    from ..codegen.counterexample_tests import MARK, emitted_tests, skipped_counterexamples
+    from ...codegen.counterexample_tests import MARK, emitted_tests, skipped_counterexamples
 
     seen_from_there = Path(os.path.relpath(source.resolve(), folder.resolve())).as_posix()
     files = emitted_tests(report, seen_from_there)
     if report.findings:
-        from ..explore.pytest_emitter import emitted_tests as tests_of_rules
+        from ...explore.counterexamples.pytest_emitter import emitted_tests as tests_of_rules
 
         files |= tests_of_rules(report.findings, seen_from_there)
     try:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from tempfile import TemporaryFile
 
-from ..verify.findings import VIOLATED
+from ...verify.results.findings import VIOLATED
 from .verify_summary import LARGE, printable
 
 

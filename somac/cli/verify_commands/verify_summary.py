@@ -11,11 +11,11 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .terminal import print_error
+from ..base.terminal import print_error
 
 if TYPE_CHECKING:
-    from ..verify.finding_messages import ReportSummary
-    from ..verify.findings import Finding
+    from ...verify.results.finding_messages import ReportSummary
+    from ...verify.results.findings import Finding
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 MARKS["tested"] = "~", "36"

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..resolve.call_syntax import calls
-from ..resolve.jobs import job_calls
-from ..resolve.scopes import Var
-from ..typecheck import infer
-from ..typecheck.model import Type
+from ...frontend import nodes as n
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.jobs import job_calls
+from ...resolve.code.scopes import Var
+from ...typecheck import infer
+from ...typecheck.model import Type
+from ..naming.routines import Routine, Routines
 from .collection_types import ANY, BOOL, FLOAT, INT, LIST, NAT, NONE, STRING
-from .routines import Routine, Routines
 
 WITHOUT_DETAIL = frozenset({FLOAT, STRING, BOOL})
 """The checked types to which the generator has nothing to add."""

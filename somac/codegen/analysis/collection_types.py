@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from ..frontend import nodes as n
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..frontend.typed_literals import is_inline_list
+from ...frontend import nodes as n
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.expansion.typed_literals import is_inline_list
 
 NONE = ""  # the bottom type, from which fixpoint iteration starts
 ANY = "Any"

@@ -12,17 +12,17 @@ from typing import NamedTuple
 
 from somart.core.values.each_steps import Loop
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.printer import ExpressionPrinter
-from ..frontend.program import Program
-from ..frontend.slot_names import without_qualifiers
-from ..resolve.each_sources import EachSources
-from ..resolve.jobs import batched_jobs
-from ..resolve.scopes import Var
-from ..typecheck import infer
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.linking.slot_names import without_qualifiers
+from ...frontend.program import Program
+from ...frontend.syntax.printer import ExpressionPrinter
+from ...resolve.code.jobs import batched_jobs
+from ...resolve.code.scopes import Var
+from ...resolve.data_flow.each_sources import EachSources
+from ...typecheck import infer
+from ..naming.routines import Routine
 from .collection_types import BOOL, FLOAT, INT, STRING
-from .routines import Routine
 from .type_inference import TypeInference
 
 _DIGEST_CHARS = 16

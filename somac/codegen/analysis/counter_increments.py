@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, per_program
-from ..resolve.scale_settings import consistency_of
-from ..resolve.scopes import Var
+from ...frontend import nodes as n
+from ...frontend.program import Program, per_program
+from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.code.scopes import Var
+from ..naming.routines import Routine, Routines
 from .effect_analysis import EffectAnalysis
-from .routines import Routine, Routines
 
 _AMOUNTS = frozenset({"+", "-", "*"})
 _CONVERGING = frozenset({"eventual", "causal"})

@@ -10,21 +10,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Effect
-from ..frontend.program import Program
-from ..frontend.slot_operations import WRITES
-from ..plan.pipelines import Run, pipelines_of
-from ..resolve.bodies import Body
-from ..resolve.effects import call_effects
-from ..resolve.jobs import is_unique
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
-from ..resolve.scale_settings import is_shared
-from ..typecheck import infer
-from ..typecheck.file_uses import file_uses
-from ..typecheck.orders import KEYED
-from .routines import Routine, Routines
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, Effect
+from ...frontend.catalogue.slot_operations import WRITES
+from ...frontend.program import Program
+from ...plan.pipelines import Run, pipelines_of
+from ...resolve.annotations.scale_settings import is_shared
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import call_effects
+from ...resolve.code.jobs import is_unique
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
+from ...typecheck import infer
+from ...typecheck.rules.orders import KEYED
+from ...typecheck.uses.file_uses import file_uses
+from ..naming.routines import Routine, Routines
 
 
 class RoutineEffect(NamedTuple):

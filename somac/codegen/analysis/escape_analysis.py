@@ -6,10 +6,10 @@ escaping use can run before the update. A `return` is not an escape, because it 
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children
-from ..resolve.scopes import Var
-from .routines import Routine, Routines
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...resolve.code.scopes import Var
+from ..naming.routines import Routine, Routines
 
 _MAKERS = frozenset({"list", "push", "map", "with", "range", "filter"})
 _READERS = frozenset(

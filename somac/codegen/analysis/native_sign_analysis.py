@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.name_resolution import BuiltinCall
-from ..resolve.scopes import Var
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.name_resolution import BuiltinCall
+from ...resolve.code.scopes import Var
+from ..naming.routines import Routine
 from . import type_inference as k
 from .native_types import NativeTypes
-from .routines import Routine
 
 ANY, NATURAL, POSITIVE = range(3)  # the sign lattice: unknown, >= 0, > 0
 

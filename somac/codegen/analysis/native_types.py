@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import NATIVE
-from ..frontend.operators import BOOLEAN_OPERATORS
-from ..resolve.name_resolution import BuiltinCall, HandlerCall
-from ..resolve.scopes import Var
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import NATIVE
+from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.code.scopes import Var
+from ..naming.routines import Routine, Routines
 from . import collection_types as k
-from .routines import Routine, Routines
 
 _RESULTS = {
     **dict.fromkeys(("len", "floor", "ceil", "round", "to_int", "str_len", "str_at"), k.INT),

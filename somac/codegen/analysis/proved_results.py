@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..resolve.call_syntax import literal_string
-from ..resolve.name_resolution import BuiltinCall, HandlerCall
-from ..typecheck.model import Type
+from ...frontend import nodes as n
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
+from ...typecheck.model import Type
+from ..naming.routines import Routine, Routines
 from .checked_types import CheckedTypes
-from .routines import Routine, Routines
 
 
 class _Scalar(NamedTuple):

@@ -6,11 +6,11 @@ See design/verifier.md, design/storage.md.
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program
-from ..manifest import Manifest
-from .legacy.hidden_keys import fully_listed_slots, unreserved_slots
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ..legacy.hidden_keys import fully_listed_slots, unreserved_slots
 
 
 def slots_without_reserved_keys(program: Program, manifest: Manifest) -> frozenset[str]:

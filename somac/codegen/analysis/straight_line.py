@@ -1,7 +1,7 @@
 """Decides which handlers get straight-line code, and which helpers and policies that needs.
 
 Straight-line code is a second method that never waits, and reads from a
-`somart.core.txn.snapshots.Snapshot`. See design/postgres.md.
+`somart.core.txn.slots.snapshots.Snapshot`. See design/postgres.md.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from functools import cached_property
 
 from somart.core.model.read_plan import Terms
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..plan.pipelines import Instance, pipelines_of
-from ..plan.read_plans import read_plan
-from ..plan.read_tracing import READING
-from ..resolve.bodies import Body, handler_bodies
-from ..resolve.name_resolution import BuiltinCall
-from ..resolve.policies import policies_at
-from ..typecheck.file_uses import file_uses
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...plan.pipelines import Instance, pipelines_of
+from ...plan.read_plans import read_plan
+from ...plan.read_tracing import READING
+from ...resolve.access.policies import policies_at
+from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.name_resolution import BuiltinCall
+from ...typecheck.uses.file_uses import file_uses
+from ..naming.routines import Routine, Routines
 from .effect_analysis import EffectAnalysis
-from .routines import Routine, Routines
 
 
 def straight_line_code(program: Program) -> StraightLineCode:

@@ -18,14 +18,15 @@ from collections.abc import Callable, Iterable, Mapping
 from copy import copy
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Items, items_of
-from ..frontend.operators import BOOLEAN_OPERATORS
-from ..frontend.slot_operations import OPERATIONS
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
-from ..resolve.scopes import Var
-from ..typecheck.conversions import Action
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, Items, items_of
+from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
+from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, VariantCall
+from ...resolve.code.scopes import Var
+from ...typecheck.conversions import Action
+from ..naming.routines import Routine, Routines
 from .checked_types import WITHOUT_DETAIL, CheckedTypes, refined
 from .collection_types import (
     ANY,
@@ -54,7 +55,6 @@ from .collection_types import (
 )
 from .effect_analysis import EffectAnalysis
 from .native_types import infer_native_types
-from .routines import Routine, Routines
 
 PYTHON_TYPES: Mapping[str, str] = {
     INT: "int",

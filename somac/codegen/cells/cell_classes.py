@@ -12,24 +12,22 @@ from somart.core.model.read_plan import CALL, SEARCH_OPERAND
 from somart.core.values.each_steps import Loop
 from somart.core.values.string_format import float_text
 
-from ..check.storage.affinity import affinity_of
-from ..check.storage.unshared_cells import unshared_parts
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import has_int_keys, tuple_key
-from ..frontend.operators import COMPARISONS
-from ..frontend.printer import expr_text, params_text
-from ..frontend.program import Program, handlers_of, per_program, python_of, sections
-from ..frontend.program_scale import is_local
-from ..frontend.source import Span
-from ..plan.pipelines import Instance
-from ..plan.program_plans import plans_of
-from ..plan.read_tracing import EARLY_BUILTINS
-from ..resolve.access_control import enforced_access, names_of
-from ..resolve.jobs import batched_jobs, is_outside, is_unique
-from ..resolve.progress_streams import stream_calls
-from ..resolve.rate_limits import rate_limits_of
-from ..resolve.routes import (
+from ...check.storage.affinity import affinity_of
+from ...check.storage.unshared_cells import unshared_parts
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.operators import COMPARISONS
+from ...frontend.declarations.program_scale import is_local
+from ...frontend.expansion.builtin_types import has_int_keys, tuple_key
+from ...frontend.program import Program, handlers_of, per_program, python_of, sections
+from ...frontend.source import Span
+from ...frontend.syntax.printer import expr_text, params_text
+from ...plan.pipelines import Instance
+from ...plan.program_plans import plans_of
+from ...plan.read_tracing import EARLY_BUILTINS
+from ...resolve.annotations.access_control import enforced_access, names_of
+from ...resolve.annotations.rate_limits import rate_limits_of
+from ...resolve.annotations.routes import (
     EMBED,
     ERROR_HANDLER,
     FORM,
@@ -39,34 +37,36 @@ from ..resolve.routes import (
     status_of,
     tag_of,
 )
-from ..resolve.runtime_types import runtime_type
-from ..resolve.scale_settings import is_shared, scale_of, shards_of
-from ..resolve.state_exits import jobs_by_state, timeout_identity
-from ..resolve.stored_names import stored_name, stored_names
-from ..resolve.unique_fields import can_enforce_unique, unique_fields
-from ..resolve.wire_options import parameter_sources
-from ..typecheck import infer
-from ..workflows.conditions import with_conditions
-from ..workflows.encryption import job_protection
-from .code_writer import CodeLine, CodeWriter, Method
-from .literals import value_of
-from .lowering import (
+from ...resolve.annotations.scale_settings import is_shared, scale_of, shards_of
+from ...resolve.annotations.unique_fields import can_enforce_unique, unique_fields
+from ...resolve.annotations.wire_options import parameter_sources
+from ...resolve.code.jobs import batched_jobs, is_outside, is_unique
+from ...resolve.data_flow.state_exits import jobs_by_state, timeout_identity
+from ...resolve.stored.runtime_types import runtime_type
+from ...resolve.stored.stored_names import stored_name, stored_names
+from ...resolve.web.progress_streams import stream_calls
+from ...typecheck import infer
+from ...workflows.conditions import with_conditions
+from ...workflows.encryption import job_protection
+from ..analysis.proved_results import ResultProofs
+from ..descriptions.migrations import Migration, drops_workflow, migrations_of
+from ..descriptions.parameter_facts import declared_param
+from ..descriptions.policies import runs_as
+from ..descriptions.row_bounds import may_read_much, row_bound
+from ..lowering import (
     SNAPSHOT,
     ModuleContext,
     RoutineLowering,
     StraightLineLowering,
 )
-from .migrations import Migration, drops_workflow, migrations_of
+from ..naming.routines import Routine
+from ..python.code_writer import CodeLine, CodeWriter, Method
+from ..python.literals import value_of
+from ..python.py_expr import RETURN, PyExpr
+from ..python.unused_variables import mark_unused
 from .native_handlers import NativeHandler, NativeLowering
-from .parameter_facts import declared_param
-from .policies import runs_as
-from .proved_results import ResultProofs
-from .py_expr import RETURN, PyExpr
-from .routines import Routine
-from .row_bounds import may_read_much, row_bound
 from .rules import RuleLowering
 from .scenario_lowering import ScenarioLowering
-from .unused_variables import mark_unused
 
 _DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")
 

@@ -13,15 +13,15 @@ import re
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import sections
-from ..frontend.source import Source
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.program import sections
+from ...frontend.source import Source
+from ..lowering import ModuleContext
+from ..python.nesting_limits import check_nesting
+from ..python.stage_marks import StageTable, stage_table, unmarked
+from ..python.templates import LineTable, render, render_mapped
 from .cell_classes import CellLowering
-from .lowering import ModuleContext
-from .nesting_limits import check_nesting
-from .stage_marks import StageTable, stage_table, unmarked
-from .templates import LineTable, render, render_mapped
 
 _OUTSIDE_STRINGS = re.compile(r"""[^"']*(?:"[^"\\]*"(?!")[^"']*)*""")
 """Matches the start of a line if each string in it is simple and has ended."""

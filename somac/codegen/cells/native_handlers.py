@@ -9,21 +9,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall, HandlerCall
-from ..resolve.scopes import Var
-from . import type_inference as k
-from .code_writer import CodeWriter, Method
-from .literals import float_literal
-from .lowering import ModuleContext, RoutineLowering
-from .lowering.operators import compared
-from .native_sign_analysis import ANY, NATURAL, POSITIVE, SignAnalysis
-from .native_types import SCALARS, binary_result_type, infer_native_types
-from .py_expr import ATOM, COMPARE, DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, PyExpr
-from .routines import Routine, Routines
-from .unused_variables import mark_unused
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.code.scopes import Var
+from ..analysis import type_inference as k
+from ..analysis.native_sign_analysis import ANY, NATURAL, POSITIVE, SignAnalysis
+from ..analysis.native_types import SCALARS, binary_result_type, infer_native_types
+from ..lowering import ModuleContext, RoutineLowering
+from ..lowering.operators import compared
+from ..naming.routines import Routine, Routines
+from ..python.code_writer import CodeWriter, Method
+from ..python.literals import float_literal
+from ..python.py_expr import ATOM, COMPARE, DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, PyExpr
+from ..python.unused_variables import mark_unused
 
 _IMPURE = frozenset(
     """random read_file read_stdin write_str buffer buffer_f hashmap strbuf buf_set buf_set_f hm_set

@@ -10,30 +10,30 @@ from typing import Any
 from somart.core.model.policy_spec import PolicySpec
 from somart.core.model.rule_spec import FOREIGN_KEY, INVARIANT, RULE, RulePart, RuleRead, RuleSpec
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import tuple_key
-from ..frontend.builtins import Effect
-from ..frontend.foreign_keys import CASCADE, REFERENCES, SET_NULL
-from ..frontend.printer import expr_text
-from ..frontend.program import sections
-from ..frontend.row_rules import change_of
-from ..frontend.slot_names import without_qualifiers
-from ..frontend.source import Span
-from ..plan.pipelines import pipelines_of
-from ..plan.program_plans import plans_of
-from ..plan.references import further_columns
-from ..resolve.meaning import condition_digest
-from ..resolve.rule_reads import Read, RuleReads, rule_parts
-from ..resolve.stored_names import stored_names
-from . import type_inference as k
-from .code_writer import CodeWriter, Method
-from .literals import literal, tuple_of
-from .lowering import ModuleContext, RoutineLowering
-from .policies import policy_specs
-from .py_expr import RETURN, PyExpr
-from .routines import Routine
-from .unused_variables import mark_unused
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.foreign_keys import CASCADE, REFERENCES, SET_NULL
+from ...frontend.declarations.row_rules import change_of
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.linking.slot_names import without_qualifiers
+from ...frontend.program import sections
+from ...frontend.source import Span
+from ...frontend.syntax.printer import expr_text
+from ...plan.pipelines import pipelines_of
+from ...plan.program_plans import plans_of
+from ...plan.references import further_columns
+from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
+from ...resolve.stored.meaning import condition_digest
+from ...resolve.stored.stored_names import stored_names
+from ..analysis import type_inference as k
+from ..descriptions.policies import policy_specs
+from ..lowering import ModuleContext, RoutineLowering
+from ..naming.routines import Routine
+from ..python.code_writer import CodeWriter, Method
+from ..python.literals import literal, tuple_of
+from ..python.py_expr import RETURN, PyExpr
+from ..python.unused_variables import mark_unused
 
 _ROWS, _OLD, _PARTNERS = "_soma_rows", "_soma_old", "_soma_partners"
 

@@ -12,15 +12,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.builtins import IN_TESTS, SETTING, std_name
-from ..frontend.operators import COMPARISONS
-from ..resolve.name_resolution import BuiltinCall, HandlerCall
-from . import type_inference as k
-from .literals import string
-from .lowering import RoutineLowering
-from .py_expr import Dest, PyExpr, argument_list
-from .routines import Routine
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import IN_TESTS, SETTING, std_name
+from ...frontend.catalogue.operators import COMPARISONS
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
+from ..analysis import type_inference as k
+from ..lowering import RoutineLowering
+from ..naming.routines import Routine
+from ..python.literals import string
+from ..python.py_expr import Dest, PyExpr, argument_list
 
 
 class ScenarioLowering(RoutineLowering):

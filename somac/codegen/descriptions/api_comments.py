@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.comments import comment_above
-from ..frontend.program import Program, handlers_of
-from ..resolve.routes import unrouted_handlers
+from ...frontend import nodes as n
+from ...frontend.program import Program, handlers_of
+from ...frontend.syntax.comments import comment_above
+from ...resolve.annotations.routes import unrouted_handlers
 
 
 def api_comments(program: Program) -> dict[str, str]:

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
-from ..resolve.callgraph import CallGraph
-from ..resolve.event_offers import Parts, literal_parts
+from ...frontend import nodes as n
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.callgraph import CallGraph
+from ...resolve.web.event_offers import Parts, literal_parts
 from .inferred_results import alternatives, shapes_of
 
 _STREAMED_BY = {"publish": "sse", "progress": "sse_progress"}

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.printer import type_text
-from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import resolve
-from ..typecheck import infer
-from ..typecheck import model as t
-from ..typecheck.layouts import Layouts
-from ..typecheck.model import Type
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...frontend.syntax.printer import type_text
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import resolve
+from ...typecheck import infer
+from ...typecheck import model as t
+from ...typecheck.layouts import Layouts
+from ...typecheck.model import Type
 
 
 def inferred_type(program: Program, body: Body) -> n.TypeRef | None:

@@ -8,22 +8,27 @@ from typing import NamedTuple
 from somart.core.model.migration_spec import BackfillSlotSpec, ConversionSpec
 from somart.core.model.stored_types import parse_type
 
-from ..frontend import nodes as n
-from ..frontend.backfills import local_name
-from ..frontend.migrations import next_conversion, signature_name, steps_of, type_after
-from ..frontend.printer import type_text
-from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
-from ..resolve.backfills import backfills_of
-from ..resolve.copied_fields import copied_fields, irreversible_slots, unwritable_slots
-from ..resolve.job_conversions import is_converted_on_read
-from ..resolve.meaning import migration_digests
-from ..resolve.runtime_types import runtime_type
-from ..resolve.scale_settings import consistency_of
-from ..resolve.state_exits import awaited_jobs
-from ..resolve.stored_forms import stored_types
-from ..resolve.stored_names import stored_names
-from .literals import value_of
-from .routines import Routines
+from ...frontend import nodes as n
+from ...frontend.declarations.backfills import local_name
+from ...frontend.declarations.migrations import (
+    next_conversion,
+    signature_name,
+    steps_of,
+    type_after,
+)
+from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ...frontend.syntax.printer import type_text
+from ...resolve.annotations.job_conversions import is_converted_on_read
+from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.data_flow.state_exits import awaited_jobs
+from ...resolve.stored.backfills import backfills_of
+from ...resolve.stored.copied_fields import copied_fields, irreversible_slots, unwritable_slots
+from ...resolve.stored.meaning import migration_digests
+from ...resolve.stored.runtime_types import runtime_type
+from ...resolve.stored.stored_forms import stored_types
+from ...resolve.stored.stored_names import stored_names
+from ..naming.routines import Routines
+from ..python.literals import value_of
 
 
 class Drop(NamedTuple):

@@ -6,11 +6,11 @@ import json
 
 from somart.core.storage.default_codec import encode_default
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program
-from ..resolve.constant_values import param_default
-from ..resolve.runtime_types import runtime_type
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import Program
+from ...resolve.stored.constant_values import param_default
+from ...resolve.stored.runtime_types import runtime_type
 
 
 def declared_param(param: n.Param, program: Program) -> str:

@@ -7,22 +7,22 @@ from textwrap import shorten
 
 from somart.core.model.policy_spec import PolicySpec
 
-from ..frontend import nodes as n
-from ..frontend.absent_callers import claim_name
-from ..frontend.builtin_types import tuple_key
-from ..frontend.builtins import Effect
-from ..frontend.program import Program, per_program, slots_of
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.audiences import named_slot
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.callgraph import CallGraph, call_graph
-from ..resolve.effects import effects_of
-from ..resolve.policies import bypasses, depends_on_caller, policies_of, uses_key
-from ..resolve.protected_flow import protected_flow
-from ..resolve.stored_names import stored_names
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.declarations.absent_callers import claim_name
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.program import Program, per_program, slots_of
+from ...resolve.access.audiences import named_slot
+from ...resolve.access.policies import bypasses, depends_on_caller, policies_of, uses_key
+from ...resolve.access.protected_flow import protected_flow
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.callgraph import CallGraph, call_graph
+from ...resolve.code.effects import effects_of
+from ...resolve.stored.stored_names import stored_names
+from ..naming.routines import Routines
 from .policy_clauses import clauses_of
-from .routines import Routines
 
 _CONDITION_CHARS = 160
 

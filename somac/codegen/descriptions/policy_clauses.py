@@ -13,16 +13,16 @@ from hashlib import sha256
 
 from somart.core.model.policy_spec import Clause
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program
-from ..frontend.settings import setting_read
-from ..resolve.callgraph import call_graph
-from ..resolve.meaning import NormalForm
-from ..resolve.name_resolution import resolve
-from ..resolve.policies import RowPolicy
-from ..resolve.stored_names import stored_name, stored_names
-from ..typecheck import infer
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.declarations.settings import setting_read
+from ...frontend.program import Program
+from ...resolve.access.policies import RowPolicy
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.name_resolution import resolve
+from ...resolve.stored.meaning import NormalForm
+from ...resolve.stored.stored_names import stored_name, stored_names
+from ...typecheck import infer
 
 _AUTHENTICATED = ("user",)
 

@@ -11,18 +11,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from somart.core.model.program_spec import ANY_STATUS, FAILURE, MESSAGE_BODY, RESPONSE
 from somart.core.values.media_types import is_json
 
-from ..frontend import nodes as n
-from ..frontend.identity_handlers import AUTHENTICATE, identity_handlers
-from ..frontend.program import sections
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls, literal_string
-from ..resolve.routes import ERROR_HANDLER
-from ..typecheck import infer
-from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
+from ...frontend import nodes as n
+from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_handlers
+from ...frontend.program import sections
+from ...resolve.annotations.routes import ERROR_HANDLER
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...typecheck import infer
+from ..analysis.collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
+from ..analysis.type_inference import TypeInference
+from ..naming.routines import Routine
 from .event_types import EventAnalysis
 from .inferred_results import alternatives, inferred_shape, inferred_type, shape_of, shapes_of
-from .routines import Routine
-from .type_inference import TypeInference
 
 _STREAM = "200 text/event-stream"
 _REJECTED = "409"

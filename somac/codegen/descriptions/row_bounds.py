@@ -10,11 +10,11 @@ from fractions import Fraction
 
 from somart.core.base.limits import ROWS_PER_PAGE
 
-from ..check.storage.query_costs import costs_of
-from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.scale_settings import BOUNDED
+from ...check.storage.query_costs import costs_of
+from ...frontend.program import Program
+from ...resolve.annotations.scale_settings import BOUNDED
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
 
 _PATH = re.compile(r"(\w+)(?:\.\w+)*|len\((\w+)(?:\.\w+)*\)")
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend.program import Program
-from ..resolve.id_flow import id_sources, seeded_id_tables
-from ..resolve.jobs import job_calls
-from ..resolve.stored_forms import translation_facts
-from ..resolve.stored_names import stored_names
-from ..resolve.type_facts import type_facts
+from ...frontend.program import Program
+from ...resolve.code.jobs import job_calls
+from ...resolve.data_flow.id_flow import id_sources, seeded_id_tables
+from ...resolve.stored.stored_forms import translation_facts
+from ...resolve.stored.stored_names import stored_names
+from ...resolve.stored.type_facts import type_facts
 
 
 def storage_facts(program: Program) -> dict[str, object]:

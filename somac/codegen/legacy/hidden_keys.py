@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.program import Program, bare_name
-from ...frontend.slot_operations import OPERATIONS
 from ...manifest import Manifest
-from ...resolve.rule_reads import RULE_HANDLER, enforced_rules, rule_reads
-from ...resolve.unique_fields import unique_fields
+from ...resolve.annotations.unique_fields import unique_fields
+from ...resolve.data_flow.rule_reads import RULE_HANDLER, enforced_rules, rule_reads
 
 _DATA_PROPERTIES = {"together", "at_most_one", "once"}
 

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from ...frontend import nodes as n
-from ...resolve.each_sources import RowSource
-from ...resolve.name_resolution import BuiltinCall
-from .. import type_inference as k
-from ..code_writer import CodeWriter, Method
-from ..continuations import Continuation, continuation_of, former_loop
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.name_resolution import BuiltinCall
+from ...resolve.data_flow.each_sources import RowSource
+from ..analysis import type_inference as k
+from ..analysis.continuations import Continuation, continuation_of, former_loop
+from ..python.code_writer import CodeWriter, Method
+from ..python.literals import string
+from ..python.py_expr import (
     DROP,
     RETURN,
     Dest,

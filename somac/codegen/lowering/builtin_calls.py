@@ -10,19 +10,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, std_name
-from ...frontend.typed_literals import is_inline_list
-from ...resolve.name_resolution import BuiltinCall
-from ...resolve.runtime_types import runtime_type
-from ...typecheck.orders import KEYED
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...frontend.catalogue.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, std_name
+from ...frontend.expansion.typed_literals import is_inline_list
+from ...resolve.code.name_resolution import BuiltinCall
+from ...resolve.stored.runtime_types import runtime_type
+from ...typecheck.rules.orders import KEYED
+from ..analysis import type_inference as k
+from ..python.literals import string
+from ..python.py_expr import (
     Form,
     PyExpr,
     argument_list,
 )
-from ..stage_marks import unmarked
+from ..python.stage_marks import unmarked
 from .cell_operations import context_call
 from .higher_order import higher_order_call
 from .state import Lowering

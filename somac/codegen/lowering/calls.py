@@ -11,21 +11,21 @@ from collections.abc import Sequence
 from somart.core.errors import several_transactions
 
 from ...frontend import nodes as n
-from ...frontend.builtins import suggest
+from ...frontend.catalogue.builtins import suggest
 from ...plan.pipelines import Instance
-from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ...resolve.python_modules import FILE_STREAMS
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ...resolve.code.python_modules import FILE_STREAMS
+from ..analysis import type_inference as k
+from ..naming.routines import Routine
+from ..python.literals import string
+from ..python.py_expr import (
     PyExpr,
     argument_list,
 )
-from ..routines import Routine
-from ..typed_values import as_argument
 from .cell_operations import context_call, run_operation
 from .constructors import variant
 from .state import Lowering
+from .typed_values import as_argument
 
 
 def call(lowering: Lowering, node: n.Call) -> PyExpr:

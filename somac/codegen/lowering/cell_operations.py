@@ -7,11 +7,11 @@ next_id()               →       self.next_id()
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...frontend.builtins import PROGRESS
-from ...resolve.stored_names import stored_names
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...frontend.catalogue.builtins import PROGRESS
+from ...resolve.stored.stored_names import stored_names
+from ..analysis import type_inference as k
+from ..python.literals import string
+from ..python.py_expr import (
     PyExpr,
 )
 from .signals import with_audience

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from .. import type_inference as k
-from ..py_expr import (
+from ..analysis import type_inference as k
+from ..python.py_expr import (
     LOOSE,
     OR,
     UNIT,

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...resolve.name_resolution import VariantCall
-from .. import type_inference as k
-from ..literals import float_literal, integer, string
-from ..py_expr import (
+from ...resolve.code.name_resolution import VariantCall
+from ..analysis import type_inference as k
+from ..python.literals import float_literal, integer, string
+from ..python.py_expr import (
     SIGN,
     UNIT,
     PyExpr,

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ..code_writer import Method
-from ..effect_analysis import EffectAnalysis
-from ..parameters import ParameterWriter
-from ..response_types import ResponseAnalysis
-from ..routines import Routines
-from ..straight_line import StraightLineCode
-from ..type_inference import TypeInference
+from ..analysis.effect_analysis import EffectAnalysis
+from ..analysis.straight_line import StraightLineCode
+from ..analysis.type_inference import TypeInference
+from ..descriptions.response_types import ResponseAnalysis
+from ..naming.routines import Routines
+from ..python.code_writer import Method
+from ..python.parameters import ParameterWriter
 
 
 @dataclass(eq=False, repr=False)

@@ -7,9 +7,9 @@ ensure total >= 0               →       ops.ensure(total >= 0)
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ..analysis import type_inference as k
+from ..python.literals import string
+from ..python.py_expr import (
     DROP,
     Dest,
     PyExpr,

@@ -9,8 +9,8 @@ let v = r?              →       if ops.propagates(r): return r
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from .. import type_inference as k
-from ..py_expr import (
+from ..analysis import type_inference as k
+from ..python.py_expr import (
     DROP,
     RETURN,
     Dest,

@@ -9,9 +9,9 @@ slice(file.content, 4)  →       await std.file_slice_async(file["content"], 4)
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...resolve.wire_options import streams_files
-from ...typecheck.file_uses import CONTENT, file_uses
-from ..py_expr import PyExpr, argument_list, async_suffix
+from ...resolve.annotations.wire_options import streams_files
+from ...typecheck.uses.file_uses import CONTENT, file_uses
+from ..python.py_expr import PyExpr, argument_list, async_suffix
 from .members import field, method
 from .state import Lowering
 

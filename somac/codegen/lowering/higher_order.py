@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...resolve.name_resolution import BuiltinCall
-from .. import type_inference as k
-from ..collection_types import list_of
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.name_resolution import BuiltinCall
+from ..analysis import type_inference as k
+from ..analysis.collection_types import list_of
+from ..python.literals import string
+from ..python.py_expr import (
     PyExpr,
 )
-from ..stage_marks import unmarked
+from ..python.stage_marks import unmarked
 from .calls import suggestion_argument
 from .state import Lowering
 from .syntax import needs_statements

@@ -1,4 +1,4 @@
-"""Lowers key slices to methods, and hands them to `somart/core/txn/read_ahead.py`.
+"""Lowers key slices to methods, and hands them to `somart/core/txn/prefetch/read_ahead.py`.
 
 See design/execution.md.
 """
@@ -10,20 +10,20 @@ from typing import Protocol
 
 from somart.core.model.program_spec import KEY_METHOD
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..resolve.batched_reads import KeyStep, batched_reads, may_stop
-from ..resolve.bodies import Body
-from ..resolve.effects import combined
-from ..resolve.scopes import FunctionScope, Var
-from .code_writer import CodeWriter, Method
-from .effect_analysis import EffectAnalysis
-from .py_expr import PyExpr
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect
+from ...resolve.batched_reads import KeyStep, batched_reads, may_stop
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import combined
+from ...resolve.code.scopes import FunctionScope, Var
+from ..analysis.effect_analysis import EffectAnalysis
+from ..naming.routines import Routine, Routines
+from ..python.code_writer import CodeWriter, Method
+from ..python.py_expr import PyExpr
+from ..python.stage_marks import unmarked
+from ..python.unused_variables import mark_unused
 from .rehearsals import REHEARSAL, RehearsedLoop
-from .routines import Routine, Routines
-from .stage_marks import unmarked
-from .unused_variables import mark_unused
 
 _KEYS = "soma_keys"
 

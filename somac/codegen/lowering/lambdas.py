@@ -8,10 +8,10 @@ x => { let y = f(x)  y }    →       def _step(x): …
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...resolve.scopes import FunctionScope
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.scopes import FunctionScope
+from ..analysis import type_inference as k
+from ..python.literals import string
+from ..python.py_expr import (
     AWAIT,
     OR,
     RETURN,

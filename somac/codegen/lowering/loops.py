@@ -8,18 +8,18 @@ for i in range(0, n) {          for i in range(n):
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...resolve.name_resolution import BuiltinCall
-from ...resolve.scopes import Var
-from .. import type_inference as k
-from ..policies import is_in_condition
-from ..py_expr import (
+from ...resolve.code.name_resolution import BuiltinCall
+from ...resolve.code.scopes import Var
+from ..analysis import type_inference as k
+from ..analysis.type_inference import INTS
+from ..descriptions.policies import is_in_condition
+from ..python.py_expr import (
     DROP,
     UNIT,
     Dest,
     PyExpr,
     into,
 )
-from ..type_inference import INTS
 from .state import Lowering
 from .variables import python_type
 

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ..analysis import type_inference as k
+from ..python.literals import string
+from ..python.py_expr import (
     ATOM,
     UNIT,
     Dest,

@@ -10,19 +10,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.slot_operations import OPERATIONS
-from ...resolve.fresh_keys import inserting_handlers
-from ...resolve.name_resolution import FoundSlot
-from ...resolve.runtime_types import runtime_type
-from .. import type_inference as k
-from ..collection_types import fields_of
-from ..counter_increments import Increment
-from ..literals import string
-from ..py_expr import (
+from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...resolve.code.name_resolution import FoundSlot
+from ...resolve.data_flow.fresh_keys import inserting_handlers
+from ...resolve.stored.runtime_types import runtime_type
+from ..analysis import type_inference as k
+from ..analysis.collection_types import fields_of
+from ..analysis.counter_increments import Increment
+from ..analysis.type_inference import INTS
+from ..python.literals import string
+from ..python.py_expr import (
     ATOM,
     PyExpr,
 )
-from ..type_inference import INTS
 from .state import Lowering
 
 _FIELD_READERS = {"entry": "entry", "property": "field", "either": "own_field"}

@@ -10,10 +10,11 @@ from __future__ import annotations
 from somart.core.values.string_order import MILLISECOND_END
 
 from ...frontend import nodes as n
-from ...frontend.operators import COMPARISONS
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...frontend.catalogue.operators import COMPARISONS
+from ..analysis import type_inference as k
+from ..analysis.type_inference import INTS
+from ..python.literals import string
+from ..python.py_expr import (
     AND,
     ATOM,
     COMPARE,
@@ -26,9 +27,8 @@ from ..py_expr import (
     PyExpr,
     into,
 )
-from ..type_inference import INTS
-from ..typed_values import SCALARS
 from .state import Lowering
+from .typed_values import SCALARS
 
 _NAMES = {
     "+": "add",

@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import assert_never
 
 from ...frontend import nodes as n
-from .. import type_inference as k
-from ..literals import float_literal, integer, string
-from ..type_inference import INTS
+from ..analysis import type_inference as k
+from ..analysis.type_inference import INTS
+from ..python.literals import float_literal, integer, string
 from .files import pattern_field
 from .state import Lowering
 

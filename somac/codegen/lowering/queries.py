@@ -6,22 +6,22 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Protocol
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import TEXT_SEARCH, Effect
-from ..frontend.source import Span
-from ..plan.columns import Term, inlined_terms
-from ..plan.conditions import Comparison, Condition, Junction, Split
-from ..plan.fixed_plans import fixed_plan
-from ..plan.joins import Join
-from ..plan.pipelines import Instance, Run, pipelines_of
-from ..plan.policy_filters import PolicyFilter, Reading
-from ..plan.stages import Stage
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.scopes import Var
-from ..typecheck.model import ANY, Type
-from ..typecheck.orders import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import TEXT_SEARCH, Effect
+from ...frontend.source import Span
+from ...plan.columns import Term, inlined_terms
+from ...plan.conditions import Comparison, Condition, Junction, Split
+from ...plan.fixed_plans import fixed_plan
+from ...plan.joins import Join
+from ...plan.pipelines import Instance, Run, pipelines_of
+from ...plan.policy_filters import PolicyFilter, Reading
+from ...plan.stages import Stage
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.scopes import Var
+from ...typecheck.model import ANY, Type
+from ...typecheck.rules.orders import (
     AGGREGATES,
     KEYED,
     SortKey,
@@ -31,12 +31,12 @@ from ..typecheck.orders import (
     named_fields,
     sort_keys,
 )
-from . import type_inference as k
-from .code_writer import CodeWriter
-from .effect_analysis import EffectAnalysis
-from .literals import string, tuple_of
-from .py_expr import PyExpr, async_suffix
-from .routines import Routine, Routines
+from ..analysis import type_inference as k
+from ..analysis.effect_analysis import EffectAnalysis
+from ..naming.routines import Routine, Routines
+from ..python.code_writer import CodeWriter
+from ..python.literals import string, tuple_of
+from ..python.py_expr import PyExpr, async_suffix
 
 
 class Lowering(Protocol):

@@ -1,4 +1,4 @@
-"""Copies the body of a loop to a method, for `somart/core/txn/rehearsal.py`.
+"""Copies the body of a loop to a method, for `somart/core/txn/prefetch/rehearsal.py`.
 
     for id in ids {                 async def soma_rehearse_1_ship(self, sent, soma_items):
         sent += _ship(id)     →         for id_ in soma_items:
@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.scopes import FunctionScope, Var
-from .code_writer import CodeLine, Method
-from .continuations import free_variables
-from .routines import Routine
-from .unused_variables import mark_unused
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.scopes import FunctionScope, Var
+from ..analysis.continuations import free_variables
+from ..naming.routines import Routine
+from ..python.code_writer import CodeLine, Method
+from ..python.unused_variables import mark_unused
 
 REHEARSAL = "soma_rehearse_"
 _ITEMS = "soma_items"

@@ -8,20 +8,19 @@ from typing import assert_never
 
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance
-from ...resolve.bodies import Body
-from ...resolve.download_checks import granted_statements
-from ...resolve.name_resolution import BuiltinCall, HandlerCall
-from ...resolve.scopes import Var
-from .. import type_inference as k
-from ..checked_types import refined
-from ..py_expr import (
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.code.scopes import Var
+from ...resolve.web.download_checks import granted_statements
+from ..analysis import type_inference as k
+from ..analysis.checked_types import refined
+from ..python.py_expr import (
     DROP,
     RETURN,
     UNIT,
     Dest,
     PyExpr,
 )
-from ..typed_values import converted, is_evident
 from . import (
     batched_loops,
     builtin_calls,
@@ -42,6 +41,7 @@ from . import (
 from .files import file_read
 from .state import Lowering
 from .syntax import located_part
+from .typed_values import converted, is_evident
 
 
 class RoutineLowering(Lowering):

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...resolve.jobs import is_unique, policy_of
-from ...resolve.stored_names import stored_names
-from ..audiences import audiences_at
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.jobs import is_unique, policy_of
+from ...resolve.stored.stored_names import stored_names
+from ..python.literals import string
+from ..python.py_expr import (
     DROP,
     Dest,
     PyExpr,
     async_suffix,
 )
+from .audiences import audiences_at
 from .state import Lowering
 
 _WHEN = {"in": "after", "at": "at", "by": "by", "fair": "fair", "unique": "unique"}
@@ -59,7 +59,7 @@ def with_audience(
 
 
 def later(lowering: Lowering, node: n.Later, dest: Dest) -> bool:
-    """Lower `later` or `cancel`, which enqueue or cancel jobs (`core/txn/job_outbox.py`)."""
+    """Lower `later` or `cancel`, which enqueue or cancel jobs (`core/txn/outbox/job_outbox.py`)."""
     options = [o.value for o in node.options if o.word in _WHEN and isinstance(o.value, n.Expr)]
     values, to, waits = with_audience(lowering, node, "later", [*node.args, *options])
     callee = lowering.routines.resolution.handler(lowering.routine.cell, node.name)

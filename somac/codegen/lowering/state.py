@@ -11,18 +11,19 @@ from somart.core.values.each_steps import Loop
 from ...frontend import nodes as n
 from ...frontend.source import Span
 from ...plan.pipelines import Instance, pipelines_of
-from ...resolve.bodies import Body
-from ...resolve.each_sources import EachSources
-from ...resolve.name_resolution import BuiltinCall, FoundSlot, HandlerCall
-from ...resolve.scopes import FunctionScope, Var
-from .. import type_inference as k
-from ..code_writer import CodeLine, CodeWriter, Method
-from ..counter_increments import increments_of
-from ..escape_analysis import EscapeAnalysis
-from ..key_methods import KeyMethods
-from ..literals import string
-from ..name_mangling import NameAllocator
-from ..py_expr import (
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall
+from ...resolve.code.scopes import FunctionScope, Var
+from ...resolve.data_flow.each_sources import EachSources
+from ..analysis import type_inference as k
+from ..analysis.counter_increments import increments_of
+from ..analysis.escape_analysis import EscapeAnalysis
+from ..analysis.type_inference import INTS
+from ..naming.name_mangling import NameAllocator
+from ..naming.routines import Routine
+from ..python.code_writer import CodeLine, CodeWriter, Method
+from ..python.literals import string
+from ..python.py_expr import (
     AWAIT,
     DROP,
     NOT,
@@ -31,13 +32,12 @@ from ..py_expr import (
     Form,
     PyExpr,
 )
-from ..queries import QueryLowering
-from ..rehearsals import RehearsedLoop
-from ..routines import Routine
-from ..stage_marks import marked
-from ..type_inference import INTS
-from ..typed_values import SCALARS, as_result
+from ..python.stage_marks import marked
 from .context import ModuleContext
+from .key_methods import KeyMethods
+from .queries import QueryLowering
+from .rehearsals import RehearsedLoop
+from .typed_values import SCALARS, as_result
 
 
 class Lowering(ABC):

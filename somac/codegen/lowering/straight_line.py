@@ -18,16 +18,16 @@ from somart.core.model.program_spec import STRAIGHT_METHOD
 
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance, Run
-from ...resolve.bodies import Body
-from ...resolve.name_resolution import BuiltinCall, FoundSlot
-from ...resolve.policies import bypasses
-from .. import type_inference as k
-from ..code_writer import CodeWriter
-from ..effect_analysis import EffectAnalysis, RoutineEffect
-from ..py_expr import PyExpr
-from ..rehearsals import RehearsedLoop
-from ..routines import Routine
+from ...resolve.access.policies import bypasses
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import BuiltinCall, FoundSlot
+from ..analysis import type_inference as k
+from ..analysis.effect_analysis import EffectAnalysis, RoutineEffect
+from ..naming.routines import Routine
+from ..python.code_writer import CodeWriter
+from ..python.py_expr import PyExpr
 from .context import ModuleContext
+from .rehearsals import RehearsedLoop
 from .routine import RoutineLowering
 
 SNAPSHOT = "soma_rows"

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...resolve.html_contexts import UNWRITTEN, Interpolation, read_template
-from .. import type_inference as k
-from ..literals import format_text, string
-from ..py_expr import (
+from ...resolve.web.html_contexts import UNWRITTEN, Interpolation, read_template
+from ..analysis import type_inference as k
+from ..analysis.type_inference import INTS
+from ..python.literals import format_text, string
+from ..python.py_expr import (
     Form,
     PyExpr,
 )
-from ..type_inference import INTS
 from .state import Lowering
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ..frontend import nodes as n
-from ..typecheck.conversions import Action, Conversion
-from . import type_inference as k
-from .literals import literal
-from .py_expr import Form, PyExpr
+from ...frontend import nodes as n
+from ...typecheck.conversions import Action, Conversion
+from ..analysis import type_inference as k
+from ..python.literals import literal
+from ..python.py_expr import Form, PyExpr
 
 SCALARS = frozenset({*k.INTS, k.FLOAT, k.STRING, k.BOOL})
 

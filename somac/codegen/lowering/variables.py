@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...resolve.scopes import Var
-from .. import type_inference as k
-from ..literals import string
-from ..py_expr import (
+from ...resolve.code.scopes import Var
+from ..analysis import type_inference as k
+from ..analysis.type_inference import INTS
+from ..python.literals import string
+from ..python.py_expr import (
     DROP,
     UNIT,
     Dest,
@@ -21,10 +22,9 @@ from ..py_expr import (
     argument_list,
     into,
 )
-from ..type_inference import INTS
-from ..typed_values import converted
 from .operators import time_arithmetic
 from .state import Lowering
+from .typed_values import converted
 
 
 def read(lowering: Lowering, node: n.Name) -> PyExpr:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, handlers_of, sections, slots_of
+from ...frontend import nodes as n
+from ...frontend.program import Program, handlers_of, sections, slots_of
 from .name_mangling import CELL_ATTRIBUTES, NameAllocator, attribute_name, class_name, module_name
 
 

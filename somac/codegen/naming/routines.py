@@ -11,21 +11,21 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
 
-from ..check.storage.custom_backends import DeclaredBackends
-from ..check.storage.slot_properties import implied_properties, property_table
-from ..frontend import nodes as n
-from ..frontend.builtin_types import has_tuple_keys
-from ..frontend.builtins import HIGHER_ORDER
-from ..frontend.program import Program
-from ..plan.pipelines import Instance, pipelines_of
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.each_loops import has_each
-from ..resolve.jobs import internal_handlers
-from ..resolve.name_resolution import FoundSlot, Target, resolve
-from ..resolve.rule_reads import enforced_rules
-from ..resolve.scale_settings import is_shared_slot
-from ..resolve.scopes import Scopes
+from ...check.storage.custom_backends import DeclaredBackends
+from ...check.storage.slot_properties import implied_properties, property_table
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import HIGHER_ORDER
+from ...frontend.expansion.builtin_types import has_tuple_keys
+from ...frontend.program import Program
+from ...plan.pipelines import Instance, pipelines_of
+from ...resolve.annotations.scale_settings import is_shared_slot
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.each_loops import has_each
+from ...resolve.code.jobs import internal_handlers
+from ...resolve.code.name_resolution import FoundSlot, Target, resolve
+from ...resolve.code.scopes import Scopes
+from ...resolve.data_flow.rule_reads import enforced_rules
 from .names import ProgramNames
 from .variable_names import VariableNames
 

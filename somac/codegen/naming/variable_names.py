@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..resolve.scopes import FunctionScope, Scopes, Var
+from ...resolve.code.scopes import FunctionScope, Scopes, Var
 from .name_mangling import NameAllocator, python_name
 
 _FIRST = {"param": 0, "lambda": 0, "copy": 0, "assigned": 1}

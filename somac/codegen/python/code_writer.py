@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from ..frontend.source import Span
+from ...frontend.source import Span
 
 INDENT = "    "
 

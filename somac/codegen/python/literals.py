@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
-from ..frontend import nodes as n
+from ...frontend import nodes as n
 from .py_expr import PyExpr
 
 _LONG_INTEGER = 10**4000

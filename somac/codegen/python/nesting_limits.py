@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..frontend import limits
-from ..frontend.diagnostics import CompileError, Diagnostic, Severity
-from ..frontend.source import Span
+from ...frontend.base import limits
+from ...frontend.diagnostics import CompileError, Diagnostic, Severity
+from ...frontend.source import Span
 from .code_writer import INDENT
 from .templates import LineTable
 

@@ -7,16 +7,16 @@ from decimal import Decimal
 
 from somart.core.values import Variant
 
-from ..frontend import nodes as n
-from ..resolve.call_syntax import calls
-from ..resolve.constant_values import param_default
-from ..resolve.name_resolution import HandlerCall
-from ..resolve.scopes import Var
-from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
+from ...frontend import nodes as n
+from ...resolve.code.call_syntax import calls
+from ...resolve.code.name_resolution import HandlerCall
+from ...resolve.code.scopes import Var
+from ...resolve.stored.constant_values import param_default
+from ..analysis.collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
+from ..analysis.type_inference import TypeInference
+from ..naming.routines import Routine
 from .literals import dict_of, literal, tuple_of
 from .python_types import PythonTypes
-from .routines import Routine
-from .type_inference import TypeInference
 
 _BRANCHING = (n.If, n.Match, n.Try)
 """Expressions for which mypy infers a specific type even when Soma's type inference does not."""

@@ -8,11 +8,11 @@ from collections.abc import Iterable
 
 from somart.core.values.scalars import JSON_NATIVE, PRIMITIVES, SCALARS
 
-from ..frontend import nodes as n
-from ..frontend.program import sections
-from ..typecheck import infer
-from ..typecheck.model import Type
-from .routines import Routine, Routines
+from ...frontend import nodes as n
+from ...frontend.program import sections
+from ...typecheck import infer
+from ...typecheck.model import Type
+from ..naming.routines import Routine, Routines
 from .templates import render
 
 MODULE = "types"

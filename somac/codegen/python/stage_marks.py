@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ..frontend.source import Source, Span
+from ...frontend.source import Source, Span
 from .source_map import Extent
 
 StageTable = tuple[tuple[Extent, Span], ...]

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 import jinja2
 
-from ..frontend.source import Span
+from ...frontend.source import Span
 from .code_writer import INDENT, CodeLine
 from .literals import dict_of, literal, string, tuple_of
 
@@ -27,7 +27,7 @@ _YAML_KEYWORDS = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false",
 
 def template_folder() -> Path:
     """Return the templates' folder: beside somac in a checkout, inside it when installed."""
-    package = Path(__file__).resolve().parent.parent
+    package = Path(__file__).resolve().parents[2]
     installed = package / "templates"
     return installed if installed.is_dir() else package.parent / "templates"
 

@@ -10,8 +10,8 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
+from ..naming.routines import Routine
 from .code_writer import CodeLine
-from .routines import Routine
 
 _WORD = re.compile(r"[A-Za-z_]\w*")
 _PLAIN_STRING = re.compile(r"\"(?:[^\"\\]|\\.)*\"|'(?:[^'\\]|\\.)*'", re.DOTALL)

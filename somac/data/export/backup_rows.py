@@ -23,9 +23,9 @@ from somart.core.schema.model import KEY, Schema, SchemaRecord, decode_record, d
 from somart.core.storage.interface import KeyRange, TableHandle
 from somart.core.storage.rows import Item, is_reserved_key
 from somart.core.storage.value_codec import BINARY, decode, decode_tagged
-from somart.core.txn.file_store import CHUNKS
 from somart.core.txn.id_floors import ID_FLOOR
-from somart.core.txn.int_slot import CANONICAL_INT
+from somart.core.txn.slots.file_store import CHUNKS
+from somart.core.txn.slots.int_slot import CANONICAL_INT
 from somart.core.txn.translation import Translator
 from somart.core.validation.codecs import Codecs
 from somart.core.values import Value

@@ -10,7 +10,7 @@ from somart.core.model.rule_spec import FOREIGN_KEY
 from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.schema.model import SLOT, Schema, Table
 
-from ...frontend.foreign_keys import ARROW, CASCADE, REFERENCES, SET_NULL
+from ...frontend.declarations.foreign_keys import ARROW, CASCADE, REFERENCES, SET_NULL
 from ..field_changes import current_field
 
 _STRING, _TIME = TypeName("String"), TypeName("DateTime")

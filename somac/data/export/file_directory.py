@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import apsw
 
-from somart.core.txn.file_store import CHUNK_BYTES
+from somart.core.txn.slots.file_store import CHUNK_BYTES
 
 from .backup_rows import BackupRows, Batch
 

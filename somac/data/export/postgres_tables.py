@@ -15,7 +15,7 @@ from psycopg.sql import Literal
 from somart.core.errors import SomaError
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.values import Value
-from somart.postgres.store.connection import Blocking, connect
+from somart.postgres.store.connections.connection import Blocking, connect
 
 from ..sql.catalog import quoted
 from .columns import Column

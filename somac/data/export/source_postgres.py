@@ -14,7 +14,7 @@ import psycopg
 from somart.core.errors import SomaError
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.values import Value
-from somart.postgres.store.connection import Blocking, connect
+from somart.postgres.store.connections.connection import Blocking, connect
 
 from ..sql.catalog import Counter, Table, quoted
 from ..sql.postgres_source import PostgresSource

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple
 from somart.core.errors import SomaError
 from somart.core.values import Value
 
-from ...frontend.foreign_keys import KEY, VALUE
-from ...resolve.unique_fields import field_path
+from ...frontend.declarations.foreign_keys import KEY, VALUE
+from ...resolve.annotations.unique_fields import field_path
 from ..sql.catalog import quoted
 from ..table_cells import text_cell
 from .backup_rows import BackupRows, Batch

@@ -8,7 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 
 from somart.core.model.stored_types import ANY
-from somart.core.std.csv_writer import escape_formula, escape_text
+from somart.core.std.csv.csv_writer import escape_formula, escape_text
 from somart.core.values import Value, text
 from somart.core.values.json_codec import json_bytes, to_json
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any, NamedTuple, Protocol
 
-from ...frontend.lexer import HARD_KEYWORDS
-from ...frontend.slot_operations import HIDDEN_FIELDS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.syntax.lexer import HARD_KEYWORDS
 from .names import Namespace, snake_case
 
 JSON = "JSON"

@@ -96,7 +96,7 @@ def _postgres(url: str, is_read: TableFilter) -> Iterator[Database]:
 
     require_driver()
     from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.store.connection import connect
+    from somart.postgres.store.connections.connection import connect
 
     with connect(DatabaseUrl.of(url)) as connection:
         locked: list[str] = []

@@ -22,21 +22,21 @@ from somart.core.policies.slot_policy import Denial
 from somart.core.txn.program import ProgramSpec
 from somart.samples.entry import with_sample_settings
 
-from ..codegen import generate, load_in_memory
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..manifest import Manifest
-from ..resolve.stored_names import without_former_names
-from ..verify.data_rules import as_handlers
-from .access_model import AccessModel, Call
-from .external_stubs import ReplayStubs, sandboxed
-from .program_state import State
-from .properties import StateProperty, with_stored_values
+from ...codegen import generate, load_in_memory
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...resolve.stored.stored_names import without_former_names
+from ...verify.data_rules import as_handlers
+from ..model.access_model import AccessModel, Call
+from ..model.external_stubs import ReplayStubs, sandboxed
+from ..model.program_state import State
+from ..model.properties import StateProperty, with_stored_values
+from ..model.timer_actions import FAR_FUTURE
+from ..model.trace_runner import NodeModel, Trace
 from .replay_node import Divergence, ReplayNode
 from .replay_plan import Plan, plan_of, plan_of_calls
 from .runtime_rules import RuntimeRule
-from .timer_actions import FAR_FUTURE
-from .trace_runner import NodeModel, Trace
 
 Check = Callable[[Sequence[ReplayNode]], Awaitable[None]]
 """Raises Divergence unless the nodes show the violation."""

@@ -14,16 +14,16 @@ from somart.core.errors import SomaError
 from somart.core.model.error_location import locate
 from somart.core.model.program_spec import SourceMap
 
-from ..frontend.program import Program, handlers_of
-from ..frontend.source import Span
-from ..verify.finding_messages import join_names
-from ..verify.findings import TIMED_OUT, Finding
+from ...frontend.program import Program, handlers_of
+from ...frontend.source import Span
+from ...verify.results.finding_messages import join_names
+from ...verify.results.findings import TIMED_OUT, Finding
+from ..model.properties import StateProperty
+from ..model.trace_step import TraceEvent, scalar_text, with_names
+from ..searches.lost_updates import LostUpdate
+from ..searches.results import CombinedResults, SearchBounds
+from ..searches.search import FailedCall, Violation
 from .confirmation import unconfirmed_sentence
-from .lost_updates import LostUpdate
-from .properties import StateProperty
-from .results import CombinedResults, SearchBounds
-from .search import FailedCall, Violation
-from .trace_step import TraceEvent, scalar_text, with_names
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")

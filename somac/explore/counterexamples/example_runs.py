@@ -17,10 +17,10 @@ from somart.core.validation.request_type import request_value
 from somart.core.values import Variant, text
 from somart.samples.entry import ArgumentGenerator, IdentifierPool
 
-from ..prove.results import ANY_VALUE, Example, ExampleRow, ExampleVariant
-from .actions import VIA
-from .program_state import State
-from .trace_runner import NodeModel
+from ...prove.results import ANY_VALUE, Example, ExampleRow, ExampleVariant
+from ..model.actions import VIA
+from ..model.program_state import State
+from ..model.trace_runner import NodeModel
 
 LAST_ID = 1_000_000
 """The last result of `next_id` before an example, whose rows have small ids."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from ..codegen.counterexample_tests import MARK
-from ..codegen.templates import render
-from ..verify.findings import Finding
+from ...codegen.counterexample_tests import MARK
+from ...codegen.python.templates import render
+from ...verify.results.findings import Finding
 from .counterexample_report import TracedFinding
 
 

@@ -27,21 +27,21 @@ from somart.core.model.program_spec import TimerInfo
 from somart.core.schema.start import check_schema_once
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.cell import Cell
-from somart.core.txn.job_outbox import Job, job_entry
+from somart.core.txn.outbox.job_outbox import Job, job_entry
 from somart.core.txn.program import ProgramSpec, served_cell
 from somart.core.txn.transaction import CURRENT
 from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
 
-from .actions import VIA
-from .drawn_settings import DrawnSettings
-from .external_stubs import ReplayStubs
+from ..model.actions import VIA
+from ..model.drawn_settings import DrawnSettings
+from ..model.external_stubs import ReplayStubs
+from ..model.timer_actions import job_description
+from ..model.trace_step import JOB, NO_RESPONSE, RESUMED, TraceEvent
+from ..model.work_log import TimerRun
 from .replay_plan import PlannedStep, Rows
 from .stepped_jobs import ClaimResult, Delayed, SteppedJobs
-from .timer_actions import job_description
-from .trace_step import JOB, NO_RESPONSE, RESUMED, TraceEvent
-from .work_log import TimerRun
 
 
 class Divergence(Exception):

@@ -9,11 +9,11 @@ from typing import NamedTuple
 from somart.core.context.call_context import Identity
 from somart.core.storage.rows import Key, TableEntry
 
-from .access_model import AccessModel, Call
-from .program_state import ModelWorld, State
-from .trace_runner import NodeModel, Step
-from .trace_step import TraceEvent
-from .work_log import Work
+from ..model.access_model import AccessModel, Call
+from ..model.program_state import ModelWorld, State
+from ..model.trace_runner import NodeModel, Step
+from ..model.trace_step import TraceEvent
+from ..model.work_log import Work
 
 Rows = dict[tuple[str, Key], TableEntry | None]
 """Writes by the name of their table and their key."""

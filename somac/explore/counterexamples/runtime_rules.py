@@ -17,8 +17,8 @@ from somart.core.txn.loop_extension import LoopExtension, Stage
 from somart.core.txn.transaction import CURRENT, Transaction
 from somart.core.values.slot_keys import escaped
 
-from ..verify.data_rules import uses_id
-from .properties import StateProperty, count_transitions, rule_test
+from ...verify.data_rules import uses_id
+from ..model.properties import StateProperty, count_transitions, rule_test
 
 
 class _ChangeObserver(LoopExtension):

@@ -11,7 +11,7 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.job_claims import Behind, Claim, ClaimRequest, claim_jobs
 from somart.core.jobs.outbox_feed import JobRef
 from somart.core.jobs.running_job import RunningJob
-from somart.core.txn.job_outbox import Job, decode_job
+from somart.core.txn.outbox.job_outbox import Job, decode_job
 
 
 class ClaimResult(Enum):

@@ -13,10 +13,10 @@ from somart.core.validation.form_values import form_record
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values import Variant
 
-from .actions import ActionGenerator, EntryPoint
+from ..model.actions import ActionGenerator, EntryPoint
+from ..model.input_values import MANY_IDS, TEXTS, ValueGenerator
+from ..model.program_state import Action, State, is_bookkeeping
 from .field_sampler import FieldSampler
-from .input_values import MANY_IDS, TEXTS, ValueGenerator
-from .program_state import Action, State, is_bookkeeping
 from .related_times import is_time
 
 ACTIONS_MAX = 50_000

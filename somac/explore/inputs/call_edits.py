@@ -13,7 +13,7 @@ from typing import Any
 
 from somart.core.values import Variant
 
-from .trace_step import TraceEvent
+from ..model.trace_step import TraceEvent
 
 NUMBERS = (int, float, Decimal)
 Position = tuple[Any, ...]

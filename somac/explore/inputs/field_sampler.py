@@ -24,9 +24,9 @@ from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.sum_types import SumType
 from somart.core.values import Variant
 
-from .actions import ActionGenerator, EntryPoint, request_from
-from .input_values import MANY_IDS, NESTING_MAX, ValueGenerator
-from .program_state import State, is_bookkeeping, key_parts
+from ..model.actions import ActionGenerator, EntryPoint, request_from
+from ..model.input_values import MANY_IDS, NESTING_MAX, ValueGenerator
+from ..model.program_state import State, is_bookkeeping, key_parts
 from .related_times import TIME_TYPES, RelatedTimes, is_time
 
 RELATED = 0.7

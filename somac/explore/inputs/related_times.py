@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from random import Random
 
 from somart.core.errors import SomaError
-from somart.core.std.dates import date_, datetime_, time_between
+from somart.core.std.times.dates import date_, datetime_, time_between
 from somart.core.values.dates import parse_date, parse_datetime
 
-from .input_values import ValueHints
+from ..model.input_values import ValueHints
 
 TIME_TYPES = ("Date", "DateTime")
 EARLIER = 0.15

@@ -16,17 +16,17 @@ from typing import Any
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import MapType
 
-from ..frontend import nodes as n
-from ..frontend.operators import COMPARISONS
-from ..frontend.program import Program, handlers_of, per_program
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve import resolve
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from .input_values import TEXTS, ValueGenerator, ValueHints, combinations_simplest_first
-from .program_state import ModelWorld
-from .trace_runner import NodeModel, Trace
-from .trace_step import FAILURE
+from ...frontend import nodes as n
+from ...frontend.catalogue.operators import COMPARISONS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.program import Program, handlers_of, per_program
+from ...resolve import resolve
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ..model.input_values import TEXTS, ValueGenerator, ValueHints, combinations_simplest_first
+from ..model.program_state import ModelWorld
+from ..model.trace_runner import NodeModel, Trace
+from ..model.trace_step import FAILURE
 
 RESPONSES_MAX = 64
 """Maximum number of different bodies for one request."""

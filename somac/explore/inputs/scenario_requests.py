@@ -13,18 +13,18 @@ from typing import Any
 from somart.cell_tests.scenario_client import Browser
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
-from somart.core.http.application import make_route_table, make_router
-from somart.core.http.message import Request, RequestRejected, Response
-from somart.core.http.response_builder import error_reply, reply
-from somart.core.http.result_encoding import encoding_result
-from somart.core.http.routing import GuardedRoute, HandlerCall
+from somart.core.http.messages.message import Request, RequestRejected, Response
+from somart.core.http.routes.response_builder import error_reply, reply
+from somart.core.http.routes.result_encoding import encoding_result
+from somart.core.http.routes.routing import GuardedRoute, HandlerCall
+from somart.core.http.servers.application import make_route_table, make_router
 from somart.core.txn.cell import Cell
 from somart.core.validation.dispatcher import Dispatcher
 from somart.core.validation.handler_signature import ValidationError
 from somart.core.validation.request_type import request_value, with_request
 from somart.core.values.each_steps import Steps
 
-from .actions import VIA
+from ..model.actions import VIA
 
 CallAs = Callable[[str | None, Cell, str, Sequence[object]], Any]
 """Calls a handler as a user, and returns its result."""

@@ -18,14 +18,14 @@ from somart.core.txn.transaction import CURRENT, SESSION, drive
 from somart.core.validation.codecs import TESTED_CODECS
 from somart.core.validation.request_type import request_value
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, sections
-from ..resolve.scenario_helpers import with_most_scenario_helpers
-from .actions import VIA
-from .program_state import Action
-from .progress import HandlerTimeout
-from .trace_runner import NodeModel, Trace
-from .trace_step import TraceEvent
+from ...frontend import nodes as n
+from ...frontend.program import Program, sections
+from ...resolve.code.scenario_helpers import with_most_scenario_helpers
+from ..model.actions import VIA
+from ..model.program_state import Action
+from ..model.progress import HandlerTimeout
+from ..model.trace_runner import NodeModel, Trace
+from ..model.trace_step import TraceEvent
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell

@@ -18,15 +18,15 @@ from typing import NamedTuple
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.errors import FINAL, INTERNAL
 
-from ..frontend.policies import READ
-from ..frontend.program import Program
-from ..resolve.absence_checks import AbsenceCheck
-from ..resolve.bodies import Body
-from ..resolve.defeated_checks import is_scoped_query
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.policies import RowPolicy, policies_of, restricting
-from ..resolve.policy_gaps import Grant, PolicyGaps
-from ..resolve.rights import rights_of
+from ...frontend.declarations.policies import READ
+from ...frontend.program import Program
+from ...resolve.access.absence_checks import AbsenceCheck
+from ...resolve.access.defeated_checks import is_scoped_query
+from ...resolve.access.policies import RowPolicy, policies_of, restricting
+from ...resolve.access.policy_gaps import Grant, PolicyGaps
+from ...resolve.access.rights import rights_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import FoundSlot
 from .access_model import AccessModel, AccessStep, Call
 from .program_state import scalars_in
 from .trace_step import with_names

@@ -11,13 +11,13 @@ from somart.core.errors import SomaError
 from somart.core.policies.slot_policy import Denial
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
-from somart.core.txn.caught_failures import unless_failed
-from somart.core.txn.job_outbox import Job
+from somart.core.txn.outbox.job_outbox import Job
+from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, drive
 from somart.core.validation.request_type import request_value
 
-from ..frontend.program import Program
-from ..resolve.name_resolution import FoundSlot
+from ...frontend.program import Program
+from ...resolve.code.name_resolution import FoundSlot
 from .actions import VIA, EntryPoint
 from .program_state import Action, ActionResult, ModelWorld, State, is_bookkeeping
 from .timer_actions import TimeActions

@@ -18,9 +18,9 @@ from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, handlers_of, slots_of
-from ..resolve import resolve
+from ...frontend import nodes as n
+from ...frontend.program import Program, handlers_of, slots_of
+from ...resolve import resolve
 from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
 from .program_state import Action, ActionResult, CallMemo, Inspector, ModelWorld, State
 from .timer_actions import TimeActions

@@ -13,10 +13,10 @@ from somart.core.validation.settings import Settings, codecs_of
 from somart.core.values import Value
 from somart.samples.entry import ArgumentGenerator, IdentifierPool, with_sample_settings
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program
-from ..frontend.settings import setting_read
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.declarations.settings import setting_read
+from ...frontend.program import Program
 from .external_stubs import StubEnvironment
 from .trace_step import SETTINGS
 

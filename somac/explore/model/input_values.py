@@ -20,12 +20,12 @@ from typing import TYPE_CHECKING, Any
 
 from somart.core.values import scalars
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect, builtins_with
-from ..frontend.operators import COMPARISONS
-from ..frontend.program import Program, sections
-from ..resolve import resolve
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect, builtins_with
+from ...frontend.catalogue.operators import COMPARISONS
+from ...frontend.program import Program, sections
+from ...resolve import resolve
 
 if TYPE_CHECKING:
     from somart.core.validation.codecs import Codecs

@@ -42,14 +42,14 @@ from somart.core.rules.incremental import Violation
 from somart.core.storage.interface import TransactionReader
 from somart.core.storage.rows import Key, TableEntry, is_reserved_key
 from somart.core.storage.table_writes import TableWrites
-from somart.core.txn.caught_failures import unless_failed
+from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.values import Variant
 from somart.core.values.each_steps import Steps
 from somart.core.values.tuple_keys import decode_key
 from somart.samples.entry import ArgumentGenerator, IdentifierPool
 
-from ..frontend.lazy_dataclass import Frozen
+from ...frontend.base.lazy_dataclass import Frozen
 from .change_monitor import ChangeMonitor, Committed
 from .drawn_settings import DrawnSettings
 from .external_stubs import StubEnvironment

@@ -18,17 +18,17 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
 from somart.core.values import text
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import rewrite, walk
-from ..frontend.builtins import Effect, builtins_with
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, bare_name
-from ..frontend.row_rules import change_of
-from ..frontend.source import Span
-from ..frontend.spelling import nearest
-from ..manifest import DATA_KEYS, Manifest
-from ..resolve.call_syntax import calls, literal_string
-from ..verify.data_rules import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import rewrite, walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import Effect, builtins_with
+from ...frontend.declarations.row_rules import change_of
+from ...frontend.program import Program, bare_name
+from ...frontend.source import Span
+from ...manifest import DATA_KEYS, Manifest
+from ...resolve.code.call_syntax import calls, literal_string
+from ...verify.data_rules import (
     TRANSITION,
     id_is_only_a_key,
     manifest_line,
@@ -43,7 +43,7 @@ from .slicing import STATES
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
-    from somart.core.txn.entity_state_machine import Machine
+    from somart.core.txn.machines.entity_state_machine import Machine
 
     from .program_state import ModelWorld, State
 

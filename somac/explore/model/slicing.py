@@ -10,18 +10,18 @@ from collections.abc import Iterable, Iterator
 
 from somart.core.model.retry_policy import DONE
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import LIVE_KINDS, Program, slots_of
-from ..frontend.row_rules import change_of
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import Operation, effects_of
-from ..resolve.jobs import job_targets
-from ..resolve.policies import policies_at
-from ..resolve.rights import is_exempt
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.row_rules import change_of
+from ...frontend.program import LIVE_KINDS, Program, slots_of
+from ...resolve.access.policies import policies_at
+from ...resolve.access.rights import is_exempt
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.effects import Operation, effects_of
+from ...resolve.code.jobs import job_targets
 
 STATES = "#states"
 """A pseudo slot name that stands for all state machines."""

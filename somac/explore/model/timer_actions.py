@@ -24,8 +24,8 @@ from somart.core.model.retry_policy import DONE, FAILED
 from somart.core.model.workflow_spec import ALL
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
-from somart.core.txn.arrivals import arrival_key
-from somart.core.txn.job_failures import (
+from somart.core.txn.machines.arrivals import arrival_key
+from somart.core.txn.outbox.job_failures import (
     CANCELLED_ERROR,
     LOST_ACCESS,
     AccessLost,
@@ -33,16 +33,16 @@ from somart.core.txn.job_failures import (
     check_result,
     error_of,
 )
-from somart.core.txn.job_outbox import CALL, WITHDRAWN, Job, decode_job, job_id_of
-from somart.core.txn.job_status import record_end
+from somart.core.txn.outbox.job_outbox import CALL, WITHDRAWN, Job, decode_job, job_id_of
+from somart.core.txn.outbox.job_status import record_end
 from somart.core.txn.transaction import CURRENT
 from somart.core.values.each_steps import Steps
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect, builtins_with
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program
-from ..resolve import resolve
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.catalogue.builtins import Effect, builtins_with
+from ...frontend.program import Program
+from ...resolve import resolve
 from .program_state import START_TIME, Action, ActionResult, Inspector, ModelWorld
 from .trace_step import JOB, NO_RESPONSE, TraceEvent
 from .work_log import TimerRun, Work

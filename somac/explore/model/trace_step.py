@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from somart.core.values.byte_strings import base64_of
 
-from ..frontend.lazy_dataclass import Frozen
+from ...frontend.base.lazy_dataclass import Frozen
 
 RESTART = "the program is restarted"
 RESUMED = "the `each` runs to its end"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from somart.core.txn.job_outbox import Job
+from somart.core.txn.outbox.job_outbox import Job
 
 
 class TimerRun(NamedTuple):

@@ -13,15 +13,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import child_fields, children, walk
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import LIVE_KINDS, Program
-from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.rule_reads import PASSED
+from ...frontend import nodes as n
+from ...frontend.ast_walk import child_fields, children, walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.program import LIVE_KINDS, Program
+from ...frontend.source import Span
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.effects import effects_of
+from ...resolve.data_flow.rule_reads import PASSED
 from .slicing import slots_written
 
 Written = frozenset[str]

@@ -8,15 +8,15 @@ from random import Random
 
 from somart.core.context.call_context import SYSTEM, Identity
 
-from . import trace_runner
-from .access_faults import is_generated
-from .access_model import AccessModel, AccessStep, Call
-from .actions import EntryPoint
-from .call_edits import inputs_of, with_inputs
-from .field_sampler import FieldSampler
+from ..inputs.call_edits import inputs_of, with_inputs
+from ..inputs.field_sampler import FieldSampler
+from ..model import trace_runner
+from ..model.access_faults import is_generated
+from ..model.access_model import AccessModel, AccessStep, Call
+from ..model.actions import EntryPoint
+from ..model.input_values import IDS
+from ..model.trace_step import TraceEvent
 from .guard_search import GuardSearch
-from .input_values import IDS
-from .trace_step import TraceEvent
 from .visits import Visit
 
 SIGNUPS = 6

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from .call_edits import distance
-from .guard_log import BRANCH, Guard
-from .trace_step import TraceEvent
+from ..inputs.call_edits import distance
+from ..model.guard_log import BRANCH, Guard
+from ..model.trace_step import TraceEvent
 from .visits import Visit
 
 SUSPECTS = 3

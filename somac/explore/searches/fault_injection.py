@@ -16,14 +16,14 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.core.values.each_steps import Steps
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program
-from .actions import ActionGenerator
-from .input_values import ValueGenerator
-from .program_state import Action, ActionResult, Inspector, ModelWorld, State
-from .timer_actions import STARTED, trace_duration
-from .trace_step import RESTART, RESUMED, TraceEvent
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import Program
+from ..model.actions import ActionGenerator
+from ..model.input_values import ValueGenerator
+from ..model.program_state import Action, ActionResult, Inspector, ModelWorld, State
+from ..model.timer_actions import STARTED, trace_duration
+from ..model.trace_step import RESTART, RESUMED, TraceEvent
 
 STOPS = (1, 2)
 """The transaction counts after which a handler with an `each` is interrupted: before its first

@@ -14,11 +14,11 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
-from .call_edits import NUMBERS, Position, distance, inputs_of, is_input, with_inputs
-from .guard_log import LOOKUP, Guard
-from .input_values import MANY_IDS
-from .program_state import ModelWorld, State, key_parts
-from .trace_runner import Trace
+from ..inputs.call_edits import NUMBERS, Position, distance, inputs_of, is_input, with_inputs
+from ..model.guard_log import LOOKUP, Guard
+from ..model.input_values import MANY_IDS
+from ..model.program_state import ModelWorld, State, key_parts
+from ..model.trace_runner import Trace
 
 CHOICES = 3
 """Maximum number of stored keys, items and inputs that are tried for one condition."""

@@ -16,14 +16,14 @@ from itertools import islice
 from random import Random
 from typing import Any
 
-from .actions import EntryPoint
+from ..inputs.call_edits import NUMBERS
+from ..inputs.field_sampler import FieldSampler
+from ..model.actions import EntryPoint
+from ..model.guard_log import COMPARISON
+from ..model.trace_runner import NodeModel, Trace
 from .attempts import Attempt
-from .call_edits import NUMBERS
-from .field_sampler import FieldSampler
-from .guard_log import COMPARISON
 from .guard_repairs import GuardRepairs
 from .guard_solver import GuardSolver, Recorder
-from .trace_runner import NodeModel, Trace
 from .visits import Visit
 
 FLIPS_MAX = 4

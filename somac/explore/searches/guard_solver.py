@@ -17,16 +17,16 @@ from itertools import islice
 from random import Random
 from typing import Any
 
-from .actions import EntryPoint
+from ..inputs.call_edits import CALLER, Position, inputs_of, with_inputs
+from ..inputs.field_sampler import FieldSampler
+from ..model.actions import EntryPoint
+from ..model.guard_log import LOOKUP, Guard
+from ..model.input_values import IDS
+from ..model.program_state import State, key_parts
+from ..model.trace_runner import NodeModel, Step, Trace
+from ..model.trace_step import TraceEvent, uuid_numbers
 from .attempts import Attempt
-from .call_edits import CALLER, Position, inputs_of, with_inputs
-from .field_sampler import FieldSampler
-from .guard_log import LOOKUP, Guard
 from .guard_repairs import GuardRepairs, parts_of, table_of
-from .input_values import IDS
-from .program_state import State, key_parts
-from .trace_runner import NodeModel, Step, Trace
-from .trace_step import TraceEvent, uuid_numbers
 from .visits import Visit
 
 STEPS_MAX = 60

@@ -19,20 +19,20 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
-from .actions import EntryPoint
-from .argument_sampler import ArgumentSampler, SuccessRate, has_large_number
+from ..inputs.argument_sampler import ArgumentSampler, SuccessRate, has_large_number
+from ..inputs.related_times import periods_of
+from ..model.actions import EntryPoint
+from ..model.input_values import IDS, LIMIT_MAX, MANY_IDS
+from ..model.program_state import TIMEOUT_MESSAGE, Action, State
+from ..model.properties import StateProperty
+from ..model.slicing import Slice
+from ..model.trace_runner import NodeModel, Step, Trace
+from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent
 from .guard_search import GuardSearch
-from .input_values import IDS, LIMIT_MAX, MANY_IDS
 from .minimization import Minimizer
-from .program_state import TIMEOUT_MESSAGE, Action, State
-from .properties import StateProperty
-from .related_times import periods_of
 from .results import Lead
 from .search import FailedCall, SearchBudget, SearchResult, Violation, failure_of
-from .slicing import Slice
 from .state_features import FeatureMap, bits_of
-from .trace_runner import NodeModel, Step, Trace
-from .trace_step import FAILURE, RESTART, Script, TraceEvent
 from .visits import Visit
 
 WALK = 24

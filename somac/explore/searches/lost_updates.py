@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from ..frontend.lazy_dataclass import Frozen
-from .program_state import Action, Location, State, is_bookkeeping
+from ...frontend.base.lazy_dataclass import Frozen
+from ..model.program_state import Action, Location, State, is_bookkeeping
+from ..model.trace_runner import Step, Trace
+from ..model.trace_step import TraceEvent
 from .replicas import ClusterState, ReplicaModel
 from .state_features import FeatureMap
-from .trace_runner import Step, Trace
-from .trace_step import TraceEvent
 
 STATES_MAX = 200
 """Maximum number of states, each with other features, from which pairs of calls are tried."""

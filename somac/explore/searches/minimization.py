@@ -16,10 +16,10 @@ from dataclasses import replace
 from itertools import combinations
 from typing import Any
 
-from .input_values import MANY_IDS
-from .timer_actions import LONG
-from .trace_runner import NodeModel, Step, Trace
-from .trace_step import FAILURE, PYTHON, TraceEvent
+from ..model.input_values import MANY_IDS
+from ..model.timer_actions import LONG
+from ..model.trace_runner import NodeModel, Step, Trace
+from ..model.trace_step import FAILURE, PYTHON, TraceEvent
 
 PAIRS_MAX = 24
 """The length of the longest trace from which pairs of steps are removed."""

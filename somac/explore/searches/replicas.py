@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.protocols.conflict_resolution import HlcTimestamp, tick
 from somart.core.protocols.key_versions import ABSENT, NEVER, KeyState, Version, increment, merge
 from somart.core.storage.rows import IncrementEntry, TableEntry
-from somart.core.txn.entity_state_machine import SINCE
+from somart.core.txn.machines.entity_state_machine import SINCE
 
-from .actions import ActionGenerator
-from .program_state import Action, ActionResult, Location, State
-from .properties import Decided, StateProperty
+from ..model.actions import ActionGenerator
+from ..model.program_state import Action, ActionResult, Location, State
+from ..model.properties import Decided, StateProperty
+from ..model.trace_runner import NodeModel, Step, Trace
+from ..model.trace_step import DELIVERY, Script, TraceEvent
 from .search import SearchBudget, SearchResult, Violation
-from .trace_runner import NodeModel, Step, Trace
-from .trace_step import DELIVERY, Script, TraceEvent
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell

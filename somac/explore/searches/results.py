@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from somart.core.errors import SomaError
 
-from ..frontend.lazy_dataclass import Frozen
-from ..verify.data_rules import ClientCall
+from ...frontend.base.lazy_dataclass import Frozen
+from ...verify.data_rules import ClientCall
 from .search import SearchResult, Violation
 from .search_schedule import EXHAUSTIVE, ONE_NODE, TWO_NODES, SearchRound
 
 if TYPE_CHECKING:
+    from ..model.write_coverage import CoverageBlock
     from .lost_updates import LostUpdate
-    from .write_coverage import CoverageBlock
 
 
 Candidates = Sequence[tuple[str, Sequence[ClientCall]]]

@@ -20,13 +20,13 @@ from somart.core.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 from somart.core.policies.rights import CHECKER, call_as
 from somart.core.txn.transaction import CURRENT
 
-from ..frontend.lazy_dataclass import Frozen
-from .actions import ActionGenerator
-from .program_state import TIMEOUT_MESSAGE, Action, ModelWorld, State
-from .progress import ExplorationMonitor
-from .properties import Decided, StateProperty, decided_by
+from ...frontend.base.lazy_dataclass import Frozen
+from ..model.actions import ActionGenerator
+from ..model.program_state import TIMEOUT_MESSAGE, Action, ModelWorld, State
+from ..model.progress import ExplorationMonitor
+from ..model.properties import Decided, StateProperty, decided_by
+from ..model.trace_step import RESUMED, Script, TraceEvent
 from .symmetry import id_swaps
-from .trace_step import RESUMED, Script, TraceEvent
 
 STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""

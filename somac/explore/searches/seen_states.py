@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from somart.core.values import Variant
 from somart.core.values.slot_keys import unescaped
 
-from ..prove.results import SeenState
-from .program_state import ModelWorld, State, scalars_in
+from ...prove.results import SeenState
+from ..model.program_state import ModelWorld, State, scalars_in
 
 STATES_MAX = 400
 

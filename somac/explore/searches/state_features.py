@@ -10,12 +10,12 @@ from collections.abc import Collection, Hashable, Iterable, Iterator
 from decimal import Decimal
 from itertools import combinations
 
-from somart.core.std.dates import time_between
+from somart.core.std.times.dates import time_between
 from somart.core.values import Variant
 
-from .program_state import ModelWorld, State, TableRow, is_bookkeeping
-from .related_times import is_time
-from .slicing import STATES
+from ..inputs.related_times import is_time
+from ..model.program_state import ModelWorld, State, TableRow, is_bookkeeping
+from ..model.slicing import STATES
 
 DEPTH_MAX = 2
 """Maximum nesting of the fields that have features."""

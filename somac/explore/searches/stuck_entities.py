@@ -11,13 +11,13 @@ from collections.abc import Collection, Iterator
 from functools import partial
 
 from somart.core.errors import FINAL
-from somart.core.txn.entity_state_machine import Machine
+from somart.core.txn.machines.entity_state_machine import Machine
 from somart.core.values.slot_keys import escaped
 
-from ..verify.kripke import Kripke
-from .actions import ActionGenerator
-from .program_state import TIMEOUT_MESSAGE, ModelWorld, State
-from .trace_step import TraceEvent
+from ...verify.logic.kripke import Kripke
+from ..model.actions import ActionGenerator
+from ..model.program_state import TIMEOUT_MESSAGE, ModelWorld, State
+from ..model.trace_step import TraceEvent
 
 STATES_MAX = 200
 """Larger state spaces are not checked, because a way out may lie beyond the limit."""

@@ -17,11 +17,11 @@ from typing import Any
 from somart.core.storage.rows import TableEntry
 from somart.core.values import Variant
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..resolve import resolve
-from .input_values import IDS
-from .program_state import ModelWorld, State
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...resolve import resolve
+from ..model.input_values import IDS
+from ..model.program_state import ModelWorld, State
 
 _ORDER = frozenset({"keys", "values", "list", "entries", "items", "enumerate", "sort", "sort_by"})
 _POSITIONAL = frozenset(

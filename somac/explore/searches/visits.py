@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from .trace_runner import Trace
-from .trace_step import TraceEvent
+from ..model.trace_runner import Trace
+from ..model.trace_step import TraceEvent
 
 
 @dataclass(eq=False, repr=False, slots=True)

@@ -14,6 +14,7 @@ from typing import Any
 
 from somart.core.values.scalars import FORMATS
 
+from ..base.lazy_dataclass import Frozen
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     NATIVE_ROWS,
@@ -22,14 +23,13 @@ from .builtin_table import (
     ROWS,
     TEST_ROWS,
 )
-from .lazy_dataclass import Frozen
 
 MODEL_CALLS = "model calls"
 LINEAR_ALGEBRA = "linear algebra and risk functions"
 
 
 class Effect(Flag):
-    """What an operation does besides computing its result. See `somac.resolve.effects`."""
+    """What an operation does besides computing its result. See `somac.resolve.code.effects`."""
 
     NONE = 0
     READ_SLOT = 1 << 0

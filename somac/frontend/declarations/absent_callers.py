@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from enum import Enum, auto
 
-from . import nodes as n
-from .ast_walk import N, bound_names, children, rewrite, walk
-from .program import Program, handlers_of, sections
+from .. import nodes as n
+from ..ast_walk import N, bound_names, children, rewrite, walk
+from ..program import Program, handlers_of, sections
 
 COPY = "_for_policy_"
 """Begins the name of a helper's copy."""

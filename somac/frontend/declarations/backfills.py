@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import bound_names, rewrite, walk
-from .builtins import BACKFILL_SLOT
-from .diagnostics import Diagnostic, Severity
-from .shorthands import type_value
+from .. import nodes as n
+from ..ast_walk import bound_names, rewrite, walk
+from ..catalogue.builtins import BACKFILL_SLOT
+from ..diagnostics import Diagnostic, Severity
+from ..syntax.shorthands import type_value
 
 _OPERAND_COUNTS = {"get": 1, "has": 1, "set": 2, "delete": 1, "keys": 0, "values": 0}
 WRITES = ("set", "delete")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import nodes as n
-from .diagnostics import Diagnostic, Severity
-from .printer import is_name, quoted
-from .program import LIVE_KINDS, Program, sections
+from .. import nodes as n
+from ..diagnostics import Diagnostic, Severity
+from ..program import LIVE_KINDS, Program, sections
+from ..syntax.printer import is_name, quoted
 from .program_scale import LOCAL
 
 RATE_LIMIT, HEADER = "rate_limit", "header"

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from . import nodes as n
-from .ast_walk import rewrite
-from .builtin_types import formatted_types, tuple_key
-from .diagnostics import Diagnostic, Severity
-from .printer import type_text
-from .program import Program, bare_name, per_program, slots_of
-from .slot_operations import HIDDEN_FIELDS
-from .spelling import nearest
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..base.spelling import nearest
+from ..catalogue.slot_operations import HIDDEN_FIELDS
+from ..diagnostics import Diagnostic, Severity
+from ..expansion.builtin_types import formatted_types, tuple_key
+from ..program import Program, bare_name, per_program, slots_of
+from ..syntax.printer import type_text
 
 REFERENCES, ARROW, CASCADE, SET_NULL = "references", " -> ", "cascade", "set_null"
 KEY, VALUE = "_key", "_value"

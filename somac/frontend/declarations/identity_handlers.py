@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import rewrite
-from .parser import parse
-from .program import Program, sections, slots_of
-from .source import Source, Span
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..parser import parse
+from ..program import Program, sections, slots_of
+from ..source import Source, Span
 
 AUTHENTICATE, LOGIN, FIRST_LOGIN = "authenticate", "login", "first_login"
 IDENTITY_KINDS = (AUTHENTICATE, LOGIN, FIRST_LOGIN)

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import rewrite
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..program import Program, sections, stored_name
 from .migrations import conversions_of, next_conversion, result_type, signature_name, type_after
-from .program import Program, sections, stored_name
 
 
 def with_result_types(program: Program) -> Program:

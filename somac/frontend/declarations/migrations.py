@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from somart.core.model.workflow_spec import generated_name
 
-from . import nodes as n
-from .ast_walk import rewrite
-from .program import handlers_of, sections, slots_of
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..program import handlers_of, sections, slots_of
 
 GENERATED = re.compile(r"_migrate_(\d+)_")
 """Begins the name of a handler that belongs to the migration with that number."""

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import rewrite
-from .diagnostics import Diagnostic, Severity
-from .program import REQUEST, Program, handlers_of, sections, slots_of
-from .source import Span
-from .spelling import nearest
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..base.spelling import nearest
+from ..diagnostics import Diagnostic, Severity
+from ..program import REQUEST, Program, handlers_of, sections, slots_of
+from ..source import Span
 
 CALLER = "caller"
 CALLER_FIELDS = ("user", "roles", "claims")

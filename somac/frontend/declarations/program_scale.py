@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from . import nodes as n
-from .diagnostics import Diagnostic, Severity
-from .program import LIVE_KINDS, Program, sections, slots_of
+from .. import nodes as n
+from ..diagnostics import Diagnostic, Severity
+from ..program import LIVE_KINDS, Program, sections, slots_of
 
 LOCAL = n.Annotation("local", ())
 _SIZES = ("memory", "disk")

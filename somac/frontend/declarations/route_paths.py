@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from . import nodes as n
-from .constants import ConstantScope
+from .. import nodes as n
+from ..expansion.constants import ConstantScope
 
 PREFIX = "prefix"
 PLACEHOLDER = re.compile(r"\{(\w+)\}")

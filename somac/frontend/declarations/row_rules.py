@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from . import nodes as n
-from .ast_walk import rewrite, walk
-from .builtin_types import has_int_keys
-from .diagnostics import Diagnostic, Severity
-from .printer import type_text
-from .program import Program, bare_name, slots_of
-from .source import NOWHERE, Span
-from .spelling import nearest
+from .. import nodes as n
+from ..ast_walk import rewrite, walk
+from ..base.spelling import nearest
+from ..diagnostics import Diagnostic, Severity
+from ..expansion.builtin_types import has_int_keys
+from ..program import Program, bare_name, slots_of
+from ..source import NOWHERE, Span
+from ..syntax.printer import type_text
 
 _KEY = "_row_key"
 

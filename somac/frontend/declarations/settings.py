@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import bound_names, rewrite, walk
-from .builtins import SETTING
-from .diagnostics import Diagnostic, Severity
-from .printer import expr_text, type_text
-from .program import Program
-from .shorthands import type_value
+from .. import nodes as n
+from ..ast_walk import bound_names, rewrite, walk
+from ..catalogue.builtins import SETTING
+from ..diagnostics import Diagnostic, Severity
+from ..program import Program
+from ..syntax.printer import expr_text, type_text
+from ..syntax.shorthands import type_value
 
 
 def with_settings_cell(program: Program, modules: Sequence[n.Module]) -> Program:

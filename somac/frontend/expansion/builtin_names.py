@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from . import nodes as n
-from .ast_walk import walk
-from .builtins import BUILTINS, Builtin
-from .program import Program, handlers_of, per_program
+from .. import nodes as n
+from ..ast_walk import walk
+from ..catalogue.builtins import BUILTINS, Builtin
+from ..program import Program, handlers_of, per_program
 
 
 def yields_to_handlers(program: Program, builtin: Builtin) -> bool:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from somart.core.values.scalars import FORMATS
 
-from . import nodes as n
-from .program import Program, slots_of
+from .. import nodes as n
+from ..program import Program, slots_of
 
 FORMATTED = tuple(FORMATS)
 """The types whose values are Strings in a canonical form (`somart/core/values/dates.py`)."""

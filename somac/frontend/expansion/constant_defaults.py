@@ -3,7 +3,7 @@
     cell type Task { title: String, size: Int = PAGE * 2 }
     Task { title }      →       Task { title, size: 40 }
 
-`somac/resolve/constant_values.py` has their values.
+`somac/resolve/stored/constant_values.py` has their values.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from functools import partial
 
 from somart.core.values.scalars import FORMATS
 
-from . import nodes as n
-from .ast_walk import rewrite, walk
+from .. import nodes as n
+from ..ast_walk import rewrite, walk
+from ..catalogue.builtins import BUILTINS
+from ..program import Program
+from ..source import Span
+from ..syntax.shorthands import type_value
 from .builtin_types import formatted_types
-from .builtins import BUILTINS
-from .program import Program
-from .shorthands import type_value
-from .source import Span
 from .typed_literals import ANY, with_typed_literals
 
 

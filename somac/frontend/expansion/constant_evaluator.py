@@ -21,16 +21,16 @@ from somart.core.values import Value, Variant, text
 from somart.core.values.decimals import parse_decimal
 from somart.core.values.scalars import FORMATS
 
-from . import limits
-from . import nodes as n
-from .ast_walk import children, rewrite, walk
+from .. import nodes as n
+from ..ast_walk import children, rewrite, walk
+from ..base import limits
+from ..catalogue.builtins import BUILTINS, ROUND_PLACES, Builtin, std_name
+from ..constant_types import ConstantTypes, NotConstant
+from ..program import Program
+from ..syntax.shorthands import spread_binding
 from .builtin_types import formatted_types
-from .builtins import BUILTINS, ROUND_PLACES, Builtin, std_name
-from .constant_types import ConstantTypes, NotConstant
 from .constants import constant_problem
 from .decimals import has_decimals
-from .program import Program
-from .shorthands import spread_binding
 from .typed_literals import ANY, field_types, inner_type, is_inline_list, with_typed_literals
 
 __all__ = ["NotConstant", "evaluate"]

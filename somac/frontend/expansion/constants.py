@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from . import limits
-from . import nodes as n
-from .ast_walk import bound_names, rewrite, walk
+from .. import nodes as n
+from ..ast_walk import bound_names, rewrite, walk
+from ..base import limits
+from ..catalogue.builtins import BUILTINS
+from ..diagnostics import Diagnostic, Severity
+from ..program import Program, sections
+from ..syntax.pipes import pipe_as_call
+from ..syntax.regex_patterns import with_literal_pattern
+from ..syntax.shorthands import list_with_spread
 from .builtin_names import yields_to_handlers
-from .builtins import BUILTINS
-from .diagnostics import Diagnostic, Severity
-from .pipes import pipe_as_call
-from .program import Program, sections
-from .regex_patterns import with_literal_pattern
-from .shorthands import list_with_spread
 
 _SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
 _NOT_CONSTANT = n.Lambda | n.Block | n.Match | n.Try | n.Propagate | n.NamedArgument

@@ -5,9 +5,9 @@ Before it was one, the name was documentation, and such a parameter received a F
 
 from __future__ import annotations
 
-from . import nodes as n
-from .ast_walk import walk
-from .program import Program
+from .. import nodes as n
+from ..ast_walk import walk
+from ..program import Program
 
 TYPE = "Decimal"
 BUILTIN = "decimal"

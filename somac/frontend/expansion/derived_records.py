@@ -8,10 +8,12 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from . import limits
-from . import nodes as n
-from .ast_walk import rewrite
-from .diagnostics import Diagnostic, Severity
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..base import limits
+from ..diagnostics import Diagnostic, Severity
+from ..program import Program, sections
+from ..source import Span
 from .form_records import (
     BUILT_IN_FORM,
     FORM,
@@ -21,8 +23,6 @@ from .form_records import (
     FormRecords,
     RecursiveForm,
 )
-from .program import Program, sections
-from .source import Span
 from .type_forms import refined
 from .variant_names import with_omitted_fields
 from .wire_notes import PATCHED, is_file_type, with_file_type, with_notes, with_options

@@ -12,10 +12,10 @@ from functools import cached_property
 
 from somart.core.model.stored_types import SUBMISSION
 
-from . import nodes as n
-from .ast_walk import walk
-from .program import Program
-from .source import Span
+from .. import nodes as n
+from ..ast_walk import walk
+from ..program import Program
+from ..source import Span
 from .wire_notes import OMIT_NULL, note_of
 
 FORM, FORM_FIELD, NEW_FORM = "Form", "FormField", "new_form"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from . import nodes as n
-from .printer import params_text
-from .spelling import nearest
+from .. import nodes as n
+from ..base.spelling import nearest
+from ..syntax.printer import params_text
 
 Argument = n.Expr | n.NamedArgument
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from . import nodes as n
-from .ast_walk import walk
+from .. import nodes as n
+from ..ast_walk import walk
+from ..program import REQUEST, Program
 from .named_arguments import named_arguments
-from .program import REQUEST, Program
 
 
 def omits_request(

@@ -8,12 +8,12 @@ from dataclasses import replace
 
 from somart.core.values.scalars import PRIMITIVES
 
-from . import limits
-from . import nodes as n
-from .ast_walk import rewrite, walk
-from .diagnostics import Diagnostic, Severity
-from .program import Program
-from .shorthands import type_value
+from .. import nodes as n
+from ..ast_walk import rewrite, walk
+from ..base import limits
+from ..diagnostics import Diagnostic, Severity
+from ..program import Program
+from ..syntax.shorthands import type_value
 
 RESPONSE = "Response"
 _MAY_BE_NEEDED = re.compile(rf"\bon\s+\w+\s*[</]|\b{RESPONSE}\b")

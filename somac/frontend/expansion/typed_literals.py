@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from . import nodes as n
-from .program import Program
+from .. import nodes as n
+from ..program import Program
 
 ANY = n.TypeRef("Any")
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import N, rewrite
-from .diagnostics import Diagnostic, Severity
-from .imports import module_name
-from .program import Program
-from .spelling import nearest
+from .. import nodes as n
+from ..ast_walk import N, rewrite
+from ..base.spelling import nearest
+from ..diagnostics import Diagnostic, Severity
+from ..imports import module_name
+from ..program import Program
 
 _NAMED = n.Name | n.Call | n.Record | n.VariantPattern
 

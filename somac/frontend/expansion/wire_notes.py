@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from somart.core.model.parameter_sources import BODY, COOKIE, HEADER, QUERY
 
-from . import nodes as n
-from .ast_walk import walk
-from .diagnostics import Diagnostic, Severity
-from .program import Program
+from .. import nodes as n
+from ..ast_walk import walk
+from ..diagnostics import Diagnostic, Severity
+from ..program import Program
 
 WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case", "ignore_unknown"
 TAG, OTHER = "tag", "other"

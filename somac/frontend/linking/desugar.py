@@ -9,25 +9,25 @@ from collections.abc import Callable, Sequence
 from os.path import relpath
 from pathlib import PurePath
 
-from . import nodes as n
-from .absent_callers import with_absence_guards
-from .ast_walk import rewrite
-from .cell_guards import with_cell_guards
-from .constant_defaults import with_defaults
-from .derived_records import with_derived_records
-from .diagnostics import Diagnostic
-from .foreign_keys import with_foreign_key_rules
-from .identity_handlers import with_identity_handlers
-from .migrations import with_conversion_handlers
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..declarations.absent_callers import with_absence_guards
+from ..declarations.cell_guards import with_cell_guards
+from ..declarations.foreign_keys import with_foreign_key_rules
+from ..declarations.identity_handlers import with_identity_handlers
+from ..declarations.migrations import with_conversion_handlers
+from ..declarations.policies import with_policy_handlers
+from ..declarations.row_rules import with_row_rules
+from ..declarations.settings import with_setting_calls, with_settings_cell
+from ..diagnostics import Diagnostic
+from ..expansion.constant_defaults import with_defaults
+from ..expansion.derived_records import with_derived_records
+from ..expansion.type_forms import with_plain_types
+from ..program import Program
+from ..source import Span
+from ..syntax.pipes import pipe_as_call
 from .name_expansion import with_names_expanded
-from .pipes import pipe_as_call
-from .policies import with_policy_handlers
-from .program import Program
-from .row_rules import with_row_rules
-from .settings import with_setting_calls, with_settings_cell
 from .slot_names import with_slot_names
-from .source import Span
-from .type_forms import with_plain_types
 
 Outcome = tuple[Program, list[Diagnostic]]
 Pass = Callable[[Program], Program | Outcome]

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from .imports import Imports
-from .program import Program
-from .source import Source
+from ..imports import Imports
+from ..program import Program
+from ..source import Source
 
 Links = Sequence[Sequence[Any]]
 """For each file: the positions of its imports by name, its library, and its unique names."""

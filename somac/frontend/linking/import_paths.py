@@ -10,9 +10,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import NamedTuple
 
-from . import nodes as n
-from .editions import MANIFEST, manifest_in
-from .printer import is_name, quoted
+from .. import nodes as n
+from ..editions import MANIFEST, manifest_in
+from ..syntax.printer import is_name, quoted
 
 MIGRATIONS = "migrations"
 """Where `soma migrate --write` puts its files, beside the main one."""

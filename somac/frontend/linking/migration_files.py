@@ -15,14 +15,14 @@ from dataclasses import replace
 
 from somart.core.model.stored_types import REMOVED
 
-from . import nodes as n
-from .ast_walk import N, bound_names, rewrite, walk
-from .backfills import with_backfill_helpers
+from .. import nodes as n
+from ..ast_walk import N, bound_names, rewrite, walk
+from ..declarations.backfills import with_backfill_helpers
+from ..declarations.migration_results import with_result_types
+from ..diagnostics import Diagnostic, Severity
+from ..program import LIVE_KINDS, Program, handlers_of, sections, slots_of, stored_name
+from ..syntax.shorthands import type_value
 from .desugar import Outcome, desugar
-from .diagnostics import Diagnostic, Severity
-from .migration_results import with_result_types
-from .program import LIVE_KINDS, Program, handlers_of, sections, slots_of, stored_name
-from .shorthands import type_value
 from .slot_names import with_own_slots
 
 HOLE = "todo"

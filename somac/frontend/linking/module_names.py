@@ -13,15 +13,15 @@ from operator import attrgetter
 
 from somart.core.values.scalars import SPELLINGS
 
-from . import nodes as n
-from .ast_walk import N, bound_names, rewrite, walk
-from .constants import constant_in_property
-from .diagnostics import Diagnostic, Severity
-from .imports import ContestedName, Imports, Reference, module_name
-from .program import LIVE_KINDS, REQUEST, sections
-from .route_paths import PLACEHOLDER, PREFIX
-from .shorthands import type_value
-from .spelling import nearest
+from .. import nodes as n
+from ..ast_walk import N, bound_names, rewrite, walk
+from ..base.spelling import nearest
+from ..declarations.route_paths import PLACEHOLDER, PREFIX
+from ..diagnostics import Diagnostic, Severity
+from ..expansion.constants import constant_in_property
+from ..imports import ContestedName, Imports, Reference, module_name
+from ..program import LIVE_KINDS, REQUEST, sections
+from ..syntax.shorthands import type_value
 
 TYPE, CELL, VALUE, VARIANT, TEST = "type", "cell", "value", "variant", "test"
 EXPORTED_AS = "exported_as"

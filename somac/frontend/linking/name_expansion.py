@@ -15,25 +15,32 @@ from typing import TypeAlias
 
 from somart.core.values.scalars import PRIMITIVES
 
-from . import nodes as n
-from . import shorthands
-from .ast_walk import bound_names, rewrite, walk
-from .backfills import slot_types
-from .builtin_names import yields_to_handlers
-from .builtins import BUILTINS, EVAL_HANDLER, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
-from .constant_defaults import as_argument, with_folded_default
-from .constants import Constants, ConstantScope
-from .diagnostics import Diagnostic
-from .editions import bind_tightly
-from .form_records import BUILT_IN_FORM, NEW_FORM
-from .named_arguments import InvalidArguments, in_position, named_arguments
-from .program import Program, bare_name, handlers_of, sections, slots_of
-from .regex_patterns import with_literal_pattern
-from .request_arguments import omits_request
-from .route_paths import with_full_paths
-from .slot_operations import LIST_SLOT, canonical_name, slot_kind
-from .source import Span
-from .variant_names import VariantNames
+from .. import nodes as n
+from ..ast_walk import bound_names, rewrite, walk
+from ..catalogue.builtins import (
+    BUILTINS,
+    EVAL_HANDLER,
+    HIGHER_ORDER,
+    TEST_REQUEST,
+    Effect,
+    builtins_with,
+)
+from ..catalogue.slot_operations import LIST_SLOT, canonical_name, slot_kind
+from ..declarations.backfills import slot_types
+from ..declarations.route_paths import with_full_paths
+from ..diagnostics import Diagnostic
+from ..editions import bind_tightly
+from ..expansion.builtin_names import yields_to_handlers
+from ..expansion.constant_defaults import as_argument, with_folded_default
+from ..expansion.constants import Constants, ConstantScope
+from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
+from ..expansion.named_arguments import InvalidArguments, in_position, named_arguments
+from ..expansion.request_arguments import omits_request
+from ..expansion.variant_names import VariantNames
+from ..program import Program, bare_name, handlers_of, sections, slots_of
+from ..source import Span
+from ..syntax import shorthands
+from ..syntax.regex_patterns import with_literal_pattern
 
 _Invocation: TypeAlias = n.Call | n.Method | n.Later | n.Emit
 _READS_TYPE = ("from_json", "from_csv", "read_csv")

@@ -12,11 +12,11 @@ import re
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from . import nodes as n
-from .ast_walk import N, bound_names, rewrite, walk
-from .foreign_keys import ARROW, REFERENCES
-from .identity_handlers import FIRST_LOGIN
-from .program import Program, bare_name, handlers_of, slots_of
+from .. import nodes as n
+from ..ast_walk import N, bound_names, rewrite, walk
+from ..declarations.foreign_keys import ARROW, REFERENCES
+from ..declarations.identity_handlers import FIRST_LOGIN
+from ..program import Program, bare_name, handlers_of, slots_of
 
 _QUALIFIED = re.compile(r"(?:\w+\.)?[A-Z]\w*\s*\.([a-z_]\w*)")
 """`Shop.items` or `shop.Shop.items`. The name of a variant or a type is capitalized."""

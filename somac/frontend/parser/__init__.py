@@ -13,14 +13,14 @@ from contextlib import contextmanager
 
 from somart.core.base.editions import behaviours_of
 
-from .. import limits
 from .. import nodes as n
+from ..base import limits
+from ..base.gc_pause import gc_paused
+from ..base.lazy_dataclass import Frozen
 from ..diagnostics import Diagnostic, Severity
-from ..foreign_syntax import explain_syntax_errors
-from ..gc_pause import gc_paused
-from ..lazy_dataclass import Frozen
-from ..lexer import ScanResult, SyntaxProblem, describe_token, scan
 from ..source import Source, Span
+from ..syntax.foreign_syntax import explain_syntax_errors
+from ..syntax.lexer import ScanResult, SyntaxProblem, describe_token, scan
 from .ast_builder import AstBuilder, InvalidSyntax
 from .error_hints import hint_for
 from .error_recovery import Brackets

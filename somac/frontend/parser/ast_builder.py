@@ -8,13 +8,13 @@ from dataclasses import replace
 from itertools import groupby, pairwise
 from typing import Any, NoReturn
 
-from .. import limits
 from .. import nodes as n
 from ..ast_walk import walk
-from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
-from ..operators import PRECEDENCE
-from ..shorthands import lambda_of, map_literal, type_value, whole_name
+from ..base import limits
+from ..catalogue.operators import PRECEDENCE
 from ..source import Source, Span
+from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
+from ..syntax.shorthands import lambda_of, map_literal, type_value, whole_name
 from . import braces, workflows
 from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation

@@ -5,8 +5,8 @@ from __future__ import annotations
 from difflib import get_close_matches
 from functools import lru_cache
 
-from ..lexer import HARD_KEYWORDS, OPENERS, RESERVED, SECTION_WORDS, ScanResult, scan
-from ..operators import COMPARISONS
+from ..catalogue.operators import COMPARISONS
+from ..syntax.lexer import HARD_KEYWORDS, OPENERS, RESERVED, SECTION_WORDS, ScanResult, scan
 from .error_recovery import Brackets
 
 _SECTIONS = [

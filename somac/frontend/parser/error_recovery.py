@@ -6,7 +6,7 @@ braces follow, and so on outwards up to the whole cell. Offsets are preserved.
 
 from __future__ import annotations
 
-from ..lexer import CLOSERS, OPENERS, ScanResult
+from ..syntax.lexer import CLOSERS, OPENERS, ScanResult
 
 CONTINUES = frozenset(
     [

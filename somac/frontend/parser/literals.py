@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from fractions import Fraction
 
-from ..nested_strings import unmasked
+from ..syntax.nested_strings import unmasked
 
 UNIT_MS = {
     "ms": 1,

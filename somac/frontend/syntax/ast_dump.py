@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import fields
 
-from .nodes import If, Node
+from ..nodes import If, Node
 
 _UNSHOWN = frozenset(("name_span", "error", "digits", "is_tuple", "is_operand"))
 _SHOWN_IF_SET = frozenset(("optional", "partial", "sugar", "machine", "target"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .source import Source
+from ..source import Source
 
 
 def comment_above(source: Source, offset: int, marker: str = "//") -> str:

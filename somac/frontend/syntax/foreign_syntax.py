@@ -13,9 +13,9 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from .diagnostics import Diagnostic
+from ..diagnostics import Diagnostic
+from ..source import Span
 from .lexer import COMMENT_EDGE, RESERVED
-from .source import Span
 
 _CONTEXT = 300  # characters searched on each side of an error, which bounds regex backtracking
 _LISTED_LINES = 5

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from . import limits
+from ..base import limits
 
 _MASK = str.maketrans('"\\', "\ud802\ud803")  # no source contains a surrogate
 _UNMASK = {mask: character for character, mask in _MASK.items()}

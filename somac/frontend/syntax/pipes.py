@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import nodes as n
+from .. import nodes as n
 
 
 def pipe_as_call(node: n.Node) -> n.Node:

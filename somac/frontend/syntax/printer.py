@@ -12,11 +12,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import assert_never
 
-from . import nodes as n
-from .ast_walk import rewrite
-from .builtins import BACKFILL_SLOT, SETTING
+from .. import nodes as n
+from ..ast_walk import rewrite
+from ..catalogue.builtins import BACKFILL_SLOT, SETTING
+from ..catalogue.operators import PRECEDENCE
 from .lexer import HARD_KEYWORDS
-from .operators import PRECEDENCE
 from .pipes import as_written
 
 COMPARISON = PRECEDENCE["=="]

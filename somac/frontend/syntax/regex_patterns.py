@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from . import nodes as n
-from .builtins import BUILTINS
+from .. import nodes as n
+from ..catalogue.builtins import BUILTINS
 
 _COUNT = re.compile(r"[0-9]+(?:,[0-9]*)?")
 _TAKES_BRACES = ("\\p", "\\P", "\\x")

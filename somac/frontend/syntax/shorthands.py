@@ -10,11 +10,11 @@ from dataclasses import replace
 from functools import reduce
 from itertools import groupby
 
-from . import nodes as n
-from .ast_walk import walk
+from .. import nodes as n
+from ..ast_walk import walk
+from ..catalogue.slot_operations import HIDDEN_FIELDS
+from ..source import Span
 from .printer import type_text
-from .slot_operations import HIDDEN_FIELDS
-from .source import Span
 
 _VALUE = "the value"
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import nodes as n
-from .source import Source, Span
+from .. import nodes as n
+from ..source import Source, Span
 
 _TUPLE, _SPAN = "", "@"
 _NODES = {k: v for k, v in vars(n).items() if isinstance(v, type) and issubclass(v, n.Node)}

@@ -10,31 +10,31 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..resolve.absence_checks import AbsenceCheck, HiddenRead
-from ..resolve.bodies import Body
-from ..resolve.rights import rights_of
-from . import assumptions
-from . import terms as t
-from .context import Context
-from .descriptions import LemmaPrinter
-from .execution import Execution, Unmodelled, gap_of
-from .interpreter import Interpreter
-from .lemmas import LemmasWithCopies
-from .limits import RULE_RESOURCES
+from ...frontend import nodes as n
+from ...resolve.access.absence_checks import AbsenceCheck, HiddenRead
+from ...resolve.access.rights import rights_of
+from ...resolve.code.bodies import Body
+from ..invariants.descriptions import LemmaPrinter
+from ..invariants.lemmas import LemmasWithCopies
+from ..invariants.properties import Property
+from ..invariants.queries import may_hold
+from ..limits import RULE_RESOURCES
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table
+from ..memory_model.value_leaves import leaves_of
+from ..memory_model.values import LIST, NULL, Value, item_of
+from ..results import Obstacle, Proof
+from ..smt import terms as t
+from ..smt.solver import Solver
+from ..smt.terms import FALSE, TRUE, Term
+from ..symbolic import assumptions
+from ..symbolic.execution import Execution, Unmodelled, gap_of
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.steps import Step, job_steps, transactions_of
 from .policy_comparison import differences_of
 from .program_model import ProgramModel
-from .properties import Property
 from .prover import Effort, Outcome, Prover
-from .queries import may_hold
-from .results import Obstacle, Proof
-from .solver import Solver
-from .state import BEFORE
-from .steps import Step, job_steps, transactions_of
-from .tables import Table
-from .terms import FALSE, TRUE, Term
-from .value_leaves import leaves_of
-from .values import LIST, NULL, Value, item_of
 
 
 def _table_of(number: int, checks: Sequence[AbsenceCheck]) -> Table:

@@ -11,24 +11,24 @@ from contextlib import suppress
 from decimal import Decimal
 from fractions import Fraction
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..resolve.stored_names import stored_names
-from ..verify.data_rules import ClientCall
-from . import terms as t
-from . import values as v
-from .descriptions import Model
-from .execution import Execution, Progress, Unmodelled
-from .interpreter import Interpreter
-from .limits import LONGEST_INPUT, SEARCH_DEPTH, UNROLLING_RESOURCES
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...resolve.stored.stored_names import stored_names
+from ...verify.data_rules import ClientCall
+from ..invariants.descriptions import Model
+from ..invariants.properties import KEY, Property
+from ..invariants.queries import GOAL, script_of
+from ..limits import LONGEST_INPUT, SEARCH_DEPTH, UNROLLING_RESOURCES
+from ..memory_model import values as v
+from ..memory_model.state import BEFORE, Layer, State, either
+from ..memory_model.type_paths import validated_types
+from ..smt import terms as t
+from ..smt.solver import Script, Solver, SolverError
+from ..smt.terms import ITEM, Path, Symbol, Term
+from ..symbolic.execution import Execution, Progress, Unmodelled
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.steps import Step
 from .program_model import ProgramModel
-from .properties import KEY, Property
-from .queries import GOAL, script_of
-from .solver import Script, Solver, SolverError
-from .state import BEFORE, Layer, State, either
-from .steps import Step
-from .terms import ITEM, Path, Symbol, Term
-from .type_paths import validated_types
 
 _DEFAULTS = {"int": 1, "real": Fraction(1), "atom": "x", "size": 0, v.MAP: True}
 

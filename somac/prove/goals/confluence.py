@@ -10,20 +10,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from ..codegen.counter_increments import Increment, increments_of
-from ..codegen.effect_analysis import EffectAnalysis
-from ..codegen.routines import Routines
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from . import terms as t
-from .context import Context
-from .execution import Checkpoint, Obligation, Write
-from .induction import Duty
-from .state import BEFORE, HAS, Layer, columns, either
-from .steps import Step
-from .tables import Table
-from .terms import TRUE, Path, Sort, Symbol, Term
-from .values import INT
+from ...codegen.analysis.counter_increments import Increment, increments_of
+from ...codegen.analysis.effect_analysis import EffectAnalysis
+from ...codegen.naming.routines import Routines
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ..invariants.induction import Duty
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, HAS, Layer, columns, either
+from ..memory_model.tables import Table
+from ..memory_model.values import INT
+from ..smt import terms as t
+from ..smt.terms import TRUE, Path, Sort, Symbol, Term
+from ..symbolic.execution import Checkpoint, Obligation, Write
+from ..symbolic.steps import Step
 
 _REPLICA = "replica"
 

@@ -6,21 +6,21 @@ from collections.abc import Collection, Iterator, Sequence
 from decimal import Decimal
 from fractions import Fraction
 
-from . import terms as t
-from . import values as v
-from .context import Context
-from .descriptions import Model
-from .execution import stored_row
-from .finite_sums import keys_of_table, positions_in
-from .functions import key_number
-from .keys import components
-from .limits import LONGEST_INPUT
-from .results import ANY_VALUE, Example, ExampleRow, ExampleVariant
-from .state import BEFORE
-from .steps import Step
-from .tables import Table
-from .terms import ITEM, Path, Symbol, Term
-from .values import Value
+from ..invariants.descriptions import Model
+from ..limits import LONGEST_INPUT
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.finite_sums import keys_of_table, positions_in
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table
+from ..memory_model.values import Value
+from ..results import ANY_VALUE, Example, ExampleRow, ExampleVariant
+from ..smt import terms as t
+from ..smt.terms import ITEM, Path, Symbol, Term
+from ..symbolic.execution import stored_row
+from ..symbolic.functions import key_number
+from ..symbolic.keys import components
+from ..symbolic.steps import Step
 
 _POSITION = t.variable("example position")
 

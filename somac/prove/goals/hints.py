@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from ..frontend.program import Program
-from ..frontend.source import Span
-from . import terms as t
-from .descriptions import Model, RulePrinter, describe_failure
-from .execution import Write
-from .properties import KEY, Property
-from .queries import GOAL, Fact, GroundQuery, Query
-from .results import Obstacle
-from .solver import Solver
-from .steps import Step
-from .tables import Table
-from .terms import Term
+from ...frontend.program import Program
+from ...frontend.source import Span
+from ..invariants.descriptions import Model, RulePrinter, describe_failure
+from ..invariants.properties import KEY, Property
+from ..invariants.queries import GOAL, Fact, GroundQuery, Query
+from ..memory_model.tables import Table
+from ..results import Obstacle
+from ..smt import terms as t
+from ..smt.solver import Solver
+from ..smt.terms import Term
+from ..symbolic.execution import Write
+from ..symbolic.steps import Step
 
 
 def explain(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.source import Span
-from . import terms as t
-from .context import Context
-from .properties import Property
-from .results import Obstacle
-from .steps import Step
+from ...frontend import nodes as n
+from ...frontend.source import Span
+from ..invariants.properties import Property
+from ..memory_model.context import Context
+from ..results import Obstacle
+from ..smt import terms as t
+from ..symbolic.steps import Step
 
 _OPERATORS = {"product": "*", "quotient": "/", "divided": "/", "remainder": "%"}
 

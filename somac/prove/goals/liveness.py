@@ -14,38 +14,46 @@ from typing import Literal, NamedTuple
 
 from somart.core.context.external_effects import OUTCOME_UNKNOWN
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.program import sections
-from ..frontend.source import Span
-from ..resolve.audiences import named_row
-from ..resolve.bodies import Body
-from ..resolve.effects import effects_of
-from ..resolve.jobs import JobCall, is_outside, is_unique, job_calls, job_targets, policy_of
-from . import terms as t
-from . import values as v
-from .callers import job_caller
-from .declared_types import argument, within_bounds
-from .execution import Caller, Checkpoint, Execution, Obligation, Unmodelled, gap_of, stored_row
-from .failures import FallibleExecution, FallibleInterpreter, fits
-from .functions import key_number
-from .induction import FAILURES, Induction
-from .input_checks import formats_in, is_form_text, parts_are_valid
-from .interpreter import Interpreter
-from .limits import WITNESS_CALLS
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import sections
+from ...frontend.source import Span
+from ...resolve.access.audiences import named_row
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import JobCall, is_outside, is_unique, job_calls, job_targets, policy_of
+from ..invariants.induction import FAILURES, Induction
+from ..invariants.properties import KEY
+from ..invariants.queries import GOAL, Fact, may_hold, script_of
+from ..invariants.row_facts import row_facts
+from ..invariants.workflow_facts import workflow_facts
+from ..limits import WITNESS_CALLS
+from ..memory_model import values as v
+from ..memory_model.state import BEFORE, WRITTEN, State
+from ..memory_model.tables import Table
+from ..smt import terms as t
+from ..smt.solver import Solver
+from ..smt.terms import FALSE, TRUE, Symbol, Term
+from ..symbolic.callers import job_caller
+from ..symbolic.declared_types import argument, within_bounds
+from ..symbolic.execution import (
+    Caller,
+    Checkpoint,
+    Execution,
+    Obligation,
+    Unmodelled,
+    gap_of,
+    stored_row,
+)
+from ..symbolic.failures import FallibleExecution, FallibleInterpreter, fits
+from ..symbolic.functions import key_number
+from ..symbolic.input_checks import formats_in, is_form_text, parts_are_valid
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.request_values import unless_empty, unsendable
+from ..symbolic.run_operations import may_be_failed_request
+from ..symbolic.steps import Step, job_steps, start_hook_of, transactions_of
 from .program_model import ProgramModel
-from .properties import KEY
-from .queries import GOAL, Fact, may_hold, script_of
-from .request_values import unless_empty, unsendable
-from .row_facts import row_facts
-from .run_operations import may_be_failed_request
-from .solver import Solver
-from .state import BEFORE, WRITTEN, State
-from .steps import Step, job_steps, start_hook_of, transactions_of
-from .tables import Table
-from .terms import FALSE, TRUE, Symbol, Term
 from .witnesses import Witnesses, choices_in, positions_in
-from .workflow_facts import workflow_facts
 
 ENTITY = t.apply(Symbol("input", "the entity"), "String")
 Action = Callable[[FallibleInterpreter], object]

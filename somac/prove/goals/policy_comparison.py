@@ -18,22 +18,22 @@ from typing import NamedTuple
 
 from somart.core.values.response_marker import STATUS
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..resolve.absence_checks import ACTIONS
-from ..resolve.bodies import Body
-from ..resolve.effects import combined, effects_of
-from ..resolve.policies import policies_of
-from . import terms as t
-from . import values as v
-from .context import Context
-from .execution import Execution, Gap, Unmodelled
-from .interpreter import Interpreter
-from .steps import Step
-from .terms import FALSE, TRUE, Term
-from .value_leaves import Leaf, leaves_of
-from .values import Value
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect
+from ...resolve.access.absence_checks import ACTIONS
+from ...resolve.access.policies import policies_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import combined, effects_of
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.value_leaves import Leaf, leaves_of
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
+from ..symbolic.execution import Execution, Gap, Unmodelled
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.steps import Step
 
 _REVEALS_ANY = t.pure("reveals a slot", "Bool")
 _Side = Callable[[Term], Term]

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from ..frontend.program import Program
-from ..manifest import Manifest
-from ..resolve.scale_settings import consistency_of
-from ..verify.per_manifest import per_manifest
-from .cones import Cones
-from .context import Context
-from .lemmas import Lemmas
-from .properties import properties_of
-from .row_facts import declared_facts
-from .steps import translate_steps
-from .tables import Table
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...resolve.annotations.scale_settings import consistency_of
+from ...verify.per_manifest import per_manifest
+from ..invariants.cones import Cones
+from ..invariants.lemmas import Lemmas
+from ..invariants.properties import properties_of
+from ..invariants.row_facts import declared_facts
+from ..memory_model.context import Context
+from ..memory_model.tables import Table
+from ..symbolic.steps import translate_steps
 
 LOCAL = "local"
 """The level of the tables that each node of a cluster has for itself."""

@@ -6,20 +6,20 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from ..frontend.program import Program
-from ..manifest import Manifest
-from ..verify.data_rules import ClientCall
-from ..verify.model_cache import ModelCache
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...verify.data_rules import ClientCall
+from ...verify.logic.model_cache import ModelCache
+from ..invariants.induction import FAILURES, Induction
+from ..invariants.properties import Property
+from ..invariants.queries import Fact
+from ..limits import RULE_RESOURCES
+from ..results import ConcurrentSearch, Proof
+from ..smt.reply_cache import ReplyCache
+from ..smt.solver import Solver, SolverError
 from .bounded_search import find_calls
-from .induction import FAILURES, Induction
-from .limits import RULE_RESOURCES
 from .program_model import model_of
-from .properties import Property
 from .prover import ONE_ATTEMPT
-from .queries import Fact
-from .reply_cache import ReplyCache
-from .results import ConcurrentSearch, Proof
-from .solver import Solver, SolverError
 from .verdicts import Verdicts
 
 

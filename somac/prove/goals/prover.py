@@ -14,16 +14,16 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from itertools import islice
 
-from . import imprecision
-from . import terms as t
-from .cones import merged
-from .context import Context
-from .execution import Unmodelled
-from .facts import FactFinder
-from .hints import explain, suggestions
-from .induction import FAILURES, Duty, Induction, Lemma
-from .lemmas import Lemmas, NewSolver
-from .limits import (
+from ..invariants.cones import merged
+from ..invariants.facts import FactFinder
+from ..invariants.induction import FAILURES, Duty, Induction, Lemma
+from ..invariants.lemmas import Lemmas, NewSolver
+from ..invariants.loop_facts import exit_facts, tally_facts
+from ..invariants.properties import Property
+from ..invariants.queries import Fact, GroundQuery, Query, Statement, bits
+from ..invariants.relations import Relations
+from ..invariants.row_facts import unique_facts
+from ..limits import (
     CONE_TABLES,
     FACTS,
     FEW_FACTS,
@@ -32,17 +32,17 @@ from .limits import (
     SINGLE_FACTS,
     WIDE_CONE_TABLES,
 )
-from .loop_facts import exit_facts, tally_facts
-from .properties import Property
-from .queries import Fact, GroundQuery, Query, Statement, bits
-from .relations import Relations
-from .reply_cache import Replies, ReplyCache
-from .results import ConcurrentSearch, Obstacle
-from .row_facts import unique_facts
+from ..memory_model.context import Context
+from ..results import ConcurrentSearch, Obstacle
+from ..smt import terms as t
+from ..smt.reply_cache import Replies, ReplyCache
+from ..smt.solver import Solver
+from ..smt.workers import CRASHED, in_parallel
+from ..symbolic.execution import Unmodelled
+from ..symbolic.steps import Step
+from . import imprecision
+from .hints import explain, suggestions
 from .small_examples import small_example
-from .solver import Solver
-from .steps import Step
-from .workers import CRASHED, in_parallel
 
 
 class Effort(IntEnum):

@@ -13,21 +13,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from ..frontend.program import LoweredWorkflow
-from ..resolve.claims import claims_record
-from ..resolve.rights import rights_of
-from . import terms as t
-from . import values as v
-from .callers import passes_guards
-from .execution import Caller, Execution
-from .facts import locations_of
+from ...frontend.program import LoweredWorkflow
+from ...resolve.access.rights import rights_of
+from ...resolve.annotations.claims import claims_record
+from ..invariants.facts import locations_of
+from ..invariants.queries import Fact
+from ..memory_model import values as v
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import TRUE, Term
+from ..symbolic.callers import passes_guards
+from ..symbolic.execution import Caller, Execution
+from ..symbolic.steps import Step
 from .liveness import ENTITY, LivenessModel
-from .queries import Fact
-from .state import BEFORE
-from .steps import Step
-from .tables import Table
-from .terms import TRUE, Term
-from .values import Value
 
 _Mismatch = Callable[[Value], Term]
 """Returns the condition that something stored for the run differs from a caller's request."""

@@ -11,23 +11,23 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 from decimal import Decimal
 
-from . import terms as t
-from .axioms import axioms
-from .context import Context
-from .descriptions import Model, describe_failure, literal
+from ..invariants.descriptions import Model, describe_failure, literal
+from ..invariants.induction import OutOfResources
+from ..invariants.properties import KEY, Property
+from ..invariants.queries import GOAL, Fact
+from ..limits import EXAMPLE_BOUNDS, EXAMPLE_KEYS, EXAMPLE_NUMBERS, EXAMPLE_RESOURCES
+from ..memory_model.context import Context
+from ..memory_model.finite_sums import FiniteSums, finiteness, is_example_key, keys_of_table
+from ..memory_model.state import BEFORE, HAS
+from ..results import ANY_VALUE, Example, ExampleVariant, Obstacle
+from ..smt import terms as t
+from ..smt.solver import Script, Solver
+from ..smt.terms import Term
+from ..symbolic.axioms import axioms
+from ..symbolic.execution import Checkpoint
+from ..symbolic.steps import Step
 from .example_values import ExampleValues
-from .execution import Checkpoint
-from .finite_sums import FiniteSums, finiteness, is_example_key, keys_of_table
 from .hints import culprit
-from .induction import OutOfResources
-from .limits import EXAMPLE_BOUNDS, EXAMPLE_KEYS, EXAMPLE_NUMBERS, EXAMPLE_RESOURCES
-from .properties import KEY, Property
-from .queries import GOAL, Fact
-from .results import ANY_VALUE, Example, ExampleVariant, Obstacle
-from .solver import Script, Solver
-from .state import BEFORE, HAS
-from .steps import Step
-from .terms import Term
 
 _FINITE = ("slot", "log", "machine", "jobs")
 """The kinds of table with a few rows. Any number of ids may have been drawn."""

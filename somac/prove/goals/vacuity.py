@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from ..frontend.spelling import misspelt, nearest
-from . import terms as t
-from . import values as v
-from .context import Context
-from .descriptions import LemmaPrinter, literal
-from .facts import leaves
-from .properties import KEY, Property
-from .state import BEFORE, HAS, WRITTEN
-from .steps import Step
-from .terms import FALSE, TRUE, Term
+from ...frontend.base.spelling import misspelt, nearest
+from ..invariants.descriptions import LemmaPrinter, literal
+from ..invariants.facts import leaves
+from ..invariants.properties import KEY, Property
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, HAS, WRITTEN
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
+from ..symbolic.steps import Step
 
 _NEVER = "its condition never applies: "
 

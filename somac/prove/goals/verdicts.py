@@ -8,23 +8,23 @@ from functools import cached_property
 
 from somart.core.model.step_labels import labelled
 
-from ..frontend import nodes as n
-from ..frontend.program import sections
-from ..resolve.scale_settings import shards_of
-from . import assumptions
-from . import terms as t
+from ...frontend import nodes as n
+from ...frontend.program import sections
+from ...resolve.annotations.scale_settings import shards_of
+from ..invariants.descriptions import LemmaPrinter
+from ..invariants.induction import Duty
+from ..invariants.lemmas import Lemmas, NewSolver, RuleResults
+from ..invariants.properties import Property
+from ..invariants.queries import Fact
+from ..invariants.stored_facts import stored_facts
+from ..memory_model.tables import Table
+from ..results import ConcurrentSearch, Obstacle, Proof
+from ..smt import terms as t
+from ..smt.solver import Solver
+from ..symbolic import assumptions
 from .confluence import Merges
-from .descriptions import LemmaPrinter
-from .induction import Duty
-from .lemmas import Lemmas, NewSolver, RuleResults
 from .program_model import LOCAL, ProgramModel
-from .properties import Property
 from .prover import Effort, Outcome, Prover
-from .queries import Fact
-from .results import ConcurrentSearch, Obstacle, Proof
-from .solver import Solver
-from .stored_facts import stored_facts
-from .tables import Table
 from .vacuity import vacuity
 
 

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from fractions import Fraction
 
-from . import terms as t
-from .execution import Execution
-from .input_checks import with_format
-from .state import HAS
-from .terms import Term
+from ..memory_model.state import HAS
+from ..smt import terms as t
+from ..smt.terms import Term
+from ..symbolic.execution import Execution
+from ..symbolic.input_checks import with_format
 
 
 def positions_in(formula: Term) -> set[Term]:

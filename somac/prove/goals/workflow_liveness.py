@@ -11,29 +11,29 @@ from functools import cached_property, partial
 
 from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec, generated_name
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
-from ..frontend.program import LoweredWorkflow, slots_of
-from ..resolve.bodies import Body
-from ..resolve.effects import effects_of
-from ..resolve.jobs import JobCall, is_outside
-from ..resolve.policies import restricting
-from ..resolve.rights import rights_of
-from . import assumptions
-from . import terms as t
-from .declared_types import argument
-from .failures import FallibleInterpreter
-from .input_checks import passes_checks
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import LoweredWorkflow, slots_of
+from ...resolve.access.policies import restricting
+from ...resolve.access.rights import rights_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import JobCall, is_outside
+from ..invariants.properties import KEY
+from ..invariants.queries import Fact
+from ..invariants.workflow_facts import runs_table, workflow_facts
+from ..memory_model.state import BEFORE
+from ..memory_model.values import Value, of_string
+from ..smt import terms as t
+from ..smt.terms import TRUE, Term
+from ..symbolic import assumptions
+from ..symbolic.declared_types import argument
+from ..symbolic.failures import FallibleInterpreter
+from ..symbolic.input_checks import passes_checks
+from ..symbolic.steps import Step
 from .liveness import ENTITY, Attempt, Exits, Job, LivenessModel, MachineLiveness, Reason
-from .properties import KEY
-from .queries import Fact
 from .run_users import RunUsers
-from .state import BEFORE
-from .steps import Step
-from .terms import TRUE, Term
-from .values import Value, of_string
-from .workflow_facts import runs_table, workflow_facts
 
 
 class WorkflowLiveness(MachineLiveness):

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from .context import Context
-from .limits import CONE_TABLES, WIDE_CONE_TABLES
-from .steps import Step
+from ..limits import CONE_TABLES, WIDE_CONE_TABLES
+from ..memory_model.context import Context
+from ..symbolic.steps import Step
 
 
 class Cones:

@@ -6,18 +6,18 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
-from . import terms as t
-from .finite_sums import is_example_key
-from .limits import HINT_FACTS, LONGEST_INPUT
+from ..limits import HINT_FACTS, LONGEST_INPUT
+from ..memory_model.finite_sums import is_example_key
+from ..memory_model.state import BEFORE, HAS
+from ..memory_model.tables import Table
+from ..memory_model.values import ANY
+from ..smt import terms as t
+from ..smt.solver import Script, Solver
+from ..smt.terms import ITEM, Term
+from ..symbolic.steps import Step
+from ..symbolic.times import SCALES
 from .properties import KEY
 from .queries import GOAL
-from .solver import Script, Solver
-from .state import BEFORE, HAS
-from .steps import Step
-from .tables import Table
-from .terms import ITEM, Term
-from .times import SCALES
-from .values import ANY
 
 _OR, _AND, _COMPARISON, _SUM, _PRODUCT, _ATOM = range(6)
 _CONTENTS = {

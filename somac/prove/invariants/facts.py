@@ -7,19 +7,19 @@ from itertools import combinations, product
 from math import gcd
 from typing import NamedTuple
 
-from . import terms as t
-from . import values as v
-from .axioms import id_in
-from .context import Context
-from .execution import stored_row
-from .limits import CONSTANT_KEYS
+from ..limits import CONSTANT_KEYS
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, HAS
+from ..memory_model.tables import RowTypes, Table
+from ..memory_model.values import EXACT, STRING, Value
+from ..smt import terms as t
+from ..smt.terms import ITEM, ONE, TRUE, ZERO, Path, Term
+from ..symbolic.axioms import id_in
+from ..symbolic.execution import stored_row
+from ..symbolic.steps import Step
 from .properties import KEY
 from .queries import Fact
-from .state import BEFORE, HAS
-from .steps import Step
-from .tables import RowTypes, Table
-from .terms import ITEM, ONE, TRUE, ZERO, Path, Term
-from .values import EXACT, STRING, Value
 
 
 class Location(NamedTuple):

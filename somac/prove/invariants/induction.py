@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import cycle
 
-from .execution import Obligation
-from .limits import SEARCH_RESOURCES, STATE_FACT_RESOURCES, STEP_RESOURCES
+from ..limits import SEARCH_RESOURCES, STATE_FACT_RESOURCES, STEP_RESOURCES
+from ..memory_model.tables import Table
+from ..smt.solver import Solver, SolverError
+from ..symbolic.execution import Obligation
+from ..symbolic.steps import Step
 from .queries import Fact, GroundQuery, Instance, Query, bits, mask_of
-from .solver import Solver, SolverError
-from .steps import Step
-from .tables import Table
 
 Lemma = tuple[int, ...]
 """The indexes of one or two facts that never hold together."""

@@ -6,15 +6,15 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
+from ..limits import CONE_TABLES, WIDE_CONE_TABLES
+from ..memory_model.context import Context
+from ..smt.solver import Solver
+from ..symbolic.steps import Step
 from .cones import Cones, merged
-from .context import Context
 from .induction import Duty, Induction
-from .limits import CONE_TABLES, WIDE_CONE_TABLES
 from .loop_facts import across_loops, loop_facts
 from .queries import Fact, Statement
 from .row_facts import row_facts
-from .solver import Solver
-from .steps import Step
 from .workflow_facts import workflow_facts
 
 NewSolver = Callable[[], Solver]

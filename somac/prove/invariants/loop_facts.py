@@ -6,19 +6,19 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations, islice, product
 
-from . import terms as t
-from . import values as v
-from .execution import Write, stored_row
-from .limits import LOOP_BOUNDS, LOOP_NUMBERS
-from .loop_heads import LoopHead
-from .loops import increment
+from ..limits import LOOP_BOUNDS, LOOP_NUMBERS
+from ..memory_model import values as v
+from ..memory_model.state import State
+from ..memory_model.tables import RowTypes, Table
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import ITEM, ZERO, Path, Term
+from ..symbolic.execution import Write, stored_row
+from ..symbolic.loop_heads import LoopHead
+from ..symbolic.loops import increment
+from ..symbolic.steps import Step
 from .properties import KEY
 from .queries import Fact
-from .state import State
-from .steps import Step
-from .tables import RowTypes, Table
-from .terms import ITEM, ZERO, Path, Term
-from .values import Value
 
 
 def loop_facts(types: RowTypes, steps: Sequence[Step]) -> Iterator[Fact]:

@@ -1,6 +1,6 @@
 """The data properties of a program and its manifest, as formulas about one state.
 
-Their names and meanings are those of `somac/explore/properties.py`.
+Their names and meanings are those of `somac/explore/model/properties.py`.
 """
 
 from __future__ import annotations
@@ -10,23 +10,23 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
-from ..frontend import nodes as n
-from ..frontend.foreign_keys import REFERENCES
-from ..frontend.program import sections
-from ..frontend.row_rules import change_of
-from ..frontend.source import Span
-from ..manifest import Manifest
-from ..resolve.bodies import Body, all_bodies
-from ..resolve.rule_reads import rule_reads
-from . import terms as t
-from . import values as v
-from .context import Context
-from .execution import Execution, Gap, Unmodelled, gap_of
-from .interpreter import Interpreter
-from .memory import counter, status
-from .state import BEFORE, ORIGIN, WRITTEN, columns
-from .tables import Table, states_of
-from .terms import TRUE, Term
+from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import REFERENCES
+from ...frontend.declarations.row_rules import change_of
+from ...frontend.program import sections
+from ...frontend.source import Span
+from ...manifest import Manifest
+from ...resolve.code.bodies import Body, all_bodies
+from ...resolve.data_flow.rule_reads import rule_reads
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, ORIGIN, WRITTEN, columns
+from ..memory_model.tables import Table, states_of
+from ..smt import terms as t
+from ..smt.terms import TRUE, Term
+from ..symbolic.execution import Execution, Gap, Unmodelled, gap_of
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.memory import counter, status
 
 KEY = t.variable("_id")
 """The variable of every property and lemma. They hold for all its values."""

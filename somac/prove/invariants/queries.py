@@ -13,17 +13,17 @@ from functools import cached_property
 from itertools import islice
 from typing import Literal
 
-from . import terms as t
-from .axioms import axioms
-from .digests import digest_of, fields_digest, term_digest
-from .execution import Checkpoint, Obligation
-from .limits import FEW_FACTS, INSTANCES
+from ..limits import FEW_FACTS, INSTANCES
+from ..memory_model.state import BEFORE, HAS
+from ..memory_model.tables import Table
+from ..smt import terms as t
+from ..smt.digests import digest_of, fields_digest, term_digest
+from ..smt.solver import Script, Solver, SolverError
+from ..smt.sums import Sums
+from ..smt.terms import TRUE, Path, Symbol, Term
+from ..symbolic.axioms import axioms
+from ..symbolic.execution import Checkpoint, Obligation
 from .properties import KEY
-from .solver import Script, Solver, SolverError
-from .state import BEFORE, HAS
-from .sums import Sums
-from .tables import Table
-from .terms import TRUE, Path, Symbol, Term
 
 GOAL = t.apply(Symbol("input", "_id"), "String")
 """The key at which the invariant is checked."""

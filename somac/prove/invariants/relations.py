@@ -19,18 +19,18 @@ from typing import Any, NamedTuple
 from somart.core.rules.constraint import Undecidable
 from somart.core.rules.formulas import MISSING, FormulaEvaluator
 
-from . import terms as t
-from .context import Context
-from .limits import RELATED_FIELDS, RELATIONS
+from ..limits import RELATED_FIELDS, RELATIONS
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table
+from ..results import SeenState
+from ..smt import terms as t
+from ..smt.terms import ONE, TRUE, ZERO, Term
+from ..symbolic.steps import Step
 from .properties import KEY
 from .queries import Fact, mask_of
-from .results import SeenState
 from .row_facts import Flows
-from .state import BEFORE
-from .steps import Step
 from .stored_facts import formula_of
-from .tables import Table
-from .terms import ONE, TRUE, ZERO, Term
 
 _Status = Sequence[tuple[Term, int]]
 """The test for each value of a status, with the observed rows that pass it."""

@@ -11,26 +11,26 @@ from functools import cached_property
 from itertools import islice, product
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..resolve.jobs import is_outside
-from . import terms as t
-from . import values as v
-from .axioms import id_in
-from .context import Context
-from .declared_types import guarantees
-from .execution import Execution, Write, stored_row
+from ...frontend import nodes as n
+from ...resolve.code.jobs import is_outside
+from ..limits import SPELLINGS
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, ORIGIN
+from ..memory_model.tables import Table
+from ..memory_model.type_paths import row_type, variants_of
+from ..smt import terms as t
+from ..smt.terms import ZERO, Term
+from ..symbolic.axioms import id_in
+from ..symbolic.declared_types import guarantees
+from ..symbolic.execution import Execution, Write, stored_row
+from ..symbolic.functions import has_places, is_time
+from ..symbolic.interpreter import Interpreter
+from ..symbolic.keys import components
+from ..symbolic.steps import Step
 from .facts import Location, item_signs, leaves, locations_of, row_tests
-from .functions import has_places, is_time
-from .interpreter import Interpreter
-from .keys import components
-from .limits import SPELLINGS
 from .properties import KEY
 from .queries import Fact
-from .state import BEFORE, ORIGIN
-from .steps import Step
-from .tables import Table
-from .terms import ZERO, Term
-from .type_paths import row_type, variants_of
 
 Meanings = dict[Term, list[Term]]
 """For terms of a step, the parts of the row at `KEY` that hold them."""

@@ -6,11 +6,11 @@ import json
 from collections.abc import Iterable
 from fractions import Fraction
 
-from ..frontend import nodes as n
-from ..resolve.stored_names import stored_name, stored_names
-from .context import Context
-from .tables import Table
-from .terms import Term
+from ...frontend import nodes as n
+from ...resolve.stored.stored_names import stored_name, stored_names
+from ..memory_model.context import Context
+from ..memory_model.tables import Table
+from ..smt.terms import Term
 
 
 def stored_facts(

@@ -11,21 +11,21 @@ from itertools import combinations, islice, permutations
 
 from somart.core.model.workflow_spec import POSITION, WorkflowSpec
 
-from ..frontend import nodes as n
-from ..frontend.program import sections, slots_of
-from . import terms as t
-from . import values as v
-from .context import Context
-from .execution import stored_row
+from ...frontend import nodes as n
+from ...frontend.program import sections, slots_of
+from ..limits import STEP_FACTS
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table
+from ..smt import terms as t
+from ..smt.terms import Term
+from ..symbolic.execution import stored_row
+from ..symbolic.steps import Step
 from .facts import Location, leaves, locations_of
-from .limits import STEP_FACTS
 from .properties import KEY
 from .queries import Fact
 from .row_facts import at_key, content_of
-from .state import BEFORE
-from .steps import Step
-from .tables import Table
-from .terms import Term
 
 
 def workflow_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -> list[Fact]:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..codegen.reserved_keys import slots_without_reserved_keys
-from ..frontend.builtins import Effect
-from ..frontend.program import Program
-from ..manifest import Manifest
-from ..resolve import resolve
-from ..resolve.bodies import Body
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.jobs import job_calls
+from ...codegen.analysis.reserved_keys import slots_without_reserved_keys
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...resolve import resolve
+from ...resolve.code.bodies import Body
+from ...resolve.code.callgraph import call_graph
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import job_calls
 from .tables import RowTypes, Table, Tables
 
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from itertools import combinations
 
-from . import terms as t
-from .limits import EXAMPLE_KEYS, EXAMPLE_TERMS
-from .solver import SolverError
+from ..limits import EXAMPLE_KEYS, EXAMPLE_TERMS
+from ..smt import terms as t
+from ..smt.solver import SolverError
+from ..smt.sums import domain_at, domain_of
+from ..smt.terms import Symbol, Term
 from .state import HAS
-from .sums import domain_at, domain_of
-from .terms import Symbol, Term
 
 _KEY = "example key"
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache, cached_property
 
-from . import terms as t
-from .terms import FALSE, Path, Sort, Symbol, Term
+from ..smt import terms as t
+from ..smt.terms import FALSE, Path, Sort, Symbol, Term
 from .values import IDENTITY, Value, descend, project
 
 HAS = "has"

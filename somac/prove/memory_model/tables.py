@@ -8,17 +8,17 @@ from functools import cached_property
 from itertools import chain
 from typing import Literal
 
-from ..codegen.routines import Routines
-from ..frontend import nodes as n
-from ..frontend.builtin_types import has_int_keys, tuple_key
-from ..frontend.program import Program, sections, slots_of
-from ..resolve.bodies import Body
-from ..resolve.policies import followed_slot
-from ..resolve.scale_settings import consistency_of, is_shared
-from . import terms as t
-from .digests import fields_digest
-from .limits import PATH_DEPTH
-from .terms import ITEM, Path, Sort
+from ...codegen.naming.routines import Routines
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import has_int_keys, tuple_key
+from ...frontend.program import Program, sections, slots_of
+from ...resolve.access.policies import followed_slot
+from ...resolve.annotations.scale_settings import consistency_of, is_shared
+from ...resolve.code.bodies import Body
+from ..limits import PATH_DEPTH
+from ..smt import terms as t
+from ..smt.digests import fields_digest
+from ..smt.terms import ITEM, Path, Sort
 from .type_paths import declared_name, row_type, validated_types
 from .values import ANY, UNIT, Types, Value, descend, union
 

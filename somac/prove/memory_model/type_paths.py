@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.decimals import has_decimals
-from ..frontend.printer import type_text
-from ..frontend.program import Program, VariantInfo
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.decimals import has_decimals
+from ...frontend.program import Program, VariantInfo
+from ...frontend.syntax.printer import type_text
+from ..smt.terms import ITEM, Path
 from . import values as v
-from .terms import ITEM, Path
 from .values import ANY, BOOL, DECIMAL, FLOAT, INT, LIST, MAP, STRING, UNIT, Types
 
 _PLAIN = (INT, FLOAT, STRING, BOOL, LIST, MAP)

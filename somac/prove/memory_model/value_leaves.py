@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from . import terms as t
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from . import values as v
-from .terms import FALSE, TRUE, Term
 from .values import Value
 
 _GUESSED_LEVELS = 2

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cache
 
-from . import terms as t
-from .terms import FALSE, ITEM, TRUE, Path, Sort, Term
+from ..smt import terms as t
+from ..smt.terms import FALSE, ITEM, TRUE, Path, Sort, Term
 
 UNIT, BOOL, INT, DECIMAL, FLOAT = "Unit", "Bool", "Int", "Decimal", "Float"
 STRING, LIST, MAP, VARIANT = "String", "List", "Map", "Variant"

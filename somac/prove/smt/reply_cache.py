@@ -11,9 +11,9 @@ from collections.abc import Callable
 from itertools import accumulate, islice
 from typing import cast
 
-from ..verify.model_cache import ModelCache
+from ...verify.logic.model_cache import ModelCache
+from ..limits import CACHED_REPLY_BYTES
 from .digests import digest_of
-from .limits import CACHED_REPLY_BYTES
 from .solver import Solver, T
 
 Replies = dict[str, tuple[str, int]]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from fractions import Fraction
 from typing import Any, Literal, TypeVar
 
-from .limits import QUERY_RESOURCES
+from ..limits import QUERY_RESOURCES
 from .terms import Sort, Term, is_call, number
 
 Outcome = Literal["sat", "unsat", "unknown"]

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from itertools import islice, permutations
 from typing import NamedTuple
 
+from ..limits import INNER_SUMS, KEYS_PER_SUM, LIST_CHOICES, WITNESSES
 from . import terms as t
-from .limits import INNER_SUMS, KEYS_PER_SUM, LIST_CHOICES, WITNESSES
 from .terms import FALSE, ZERO, Symbol, Term
 
 _POSITION = t.variable("rest")

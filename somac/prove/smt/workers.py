@@ -14,7 +14,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from somart.core.base.system import IS_LINUX
 
-from .limits import WORKERS
+from ..limits import WORKERS
 
 CRASHED = "the solver crashed"
 

@@ -8,16 +8,16 @@ from fractions import Fraction
 from functools import partial
 from itertools import combinations
 
-from . import terms as t
+from ..limits import PRODUCT_TERMS, RELATED_ROUNDINGS
+from ..memory_model.state import HAS
+from ..memory_model.tables import Table
+from ..smt import terms as t
+from ..smt.terms import ONE, ZERO, Term
 from .distinct import length_axioms, surplus_axioms
 from .functions import ROUNDINGS, fails, has_places, is_time, rank
 from .input_checks import FORMATS, format_axioms
 from .keys import components, is_valid
-from .limits import PRODUCT_TERMS, RELATED_ROUNDINGS
 from .operators import is_json
-from .state import HAS
-from .tables import Table
-from .terms import ONE, ZERO, Term
 from .times import MILLISECOND, SCALES, month_days
 
 

@@ -8,19 +8,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..resolve.each_sources import EachSources, RowSource
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...resolve.data_flow.each_sources import EachSources, RowSource
+from ..memory_model import values as v
+from ..memory_model.state import State, either
+from ..memory_model.tables import Table
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import Term
 from .evaluator import Evaluator
 from .execution import Checkpoint, Unmodelled
 from .keys import visible_key
 from .loop_heads import LoopHead
 from .policy_memory import PolicyMemory
-from .state import State, either
-from .tables import Table
-from .terms import Term
-from .values import Value
 
 
 def run_each(code: Evaluator, memory: PolicyMemory, node: n.Each, items: Value) -> Value:

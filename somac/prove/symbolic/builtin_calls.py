@@ -7,28 +7,28 @@ from collections.abc import Sequence
 from dataclasses import replace
 from fractions import Fraction
 
-from ..frontend import nodes as n
-from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
-from ..frontend.settings import setting_read
-from ..frontend.typed_literals import is_inline_list
-from ..typecheck import infer
-from ..typecheck.orders import named_fields
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
+from ...frontend.declarations.settings import setting_read
+from ...frontend.expansion.typed_literals import is_inline_list
+from ...typecheck import infer
+from ...typecheck.rules.orders import named_fields
+from ..limits import PLACES
+from ..memory_model import values as v
+from ..memory_model.type_paths import validated_types
+from ..memory_model.values import DECIMAL, EXACT, INT, LIST, MAP, NULL, STRING, UNIT, Value, choice
+from ..smt import terms as t
+from ..smt.terms import TRUE, Term
 from . import assumptions
-from . import terms as t
-from . import values as v
 from .declared_types import within_bounds
 from .distinct import distinct
 from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
 from .functions import ROUNDINGS, applied, key_number, new_uuid, rounded
-from .limits import PLACES
 from .list_queries import QUERIES, Function, ListQueries
 from .memory import Memory
 from .operators import both, first_of, length
-from .terms import TRUE, Term
 from .times import time_call
-from .type_paths import validated_types
-from .values import DECIMAL, EXACT, INT, LIST, MAP, NULL, STRING, UNIT, Value, choice
 
 Case = tuple[Term, Value]
 """The condition under which a builtin is modelled, and its result then."""

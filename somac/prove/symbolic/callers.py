@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..resolve.access_control import access_of
-from ..resolve.bodies import Body
-from ..resolve.claims import claims_record
-from ..resolve.policies import policies_of
-from ..resolve.rights import rights_of
-from ..resolve.routes import ERROR_HANDLER, is_published
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...resolve.access.policies import policies_of
+from ...resolve.access.rights import rights_of
+from ...resolve.annotations.access_control import access_of
+from ...resolve.annotations.claims import claims_record
+from ...resolve.annotations.routes import ERROR_HANDLER, is_published
+from ...resolve.code.bodies import Body
+from ..memory_model import values as v
+from ..smt import terms as t
 from . import assumptions
-from . import terms as t
-from . import values as v
 from .declared_types import argument
 from .execution import Caller, Execution
 

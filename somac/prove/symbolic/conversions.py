@@ -10,20 +10,32 @@ from somart.core.model.wire_form import BODY_LAYOUT
 from somart.core.validation.patches import Plan
 from somart.core.values import Variant
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.decimals import has_decimals
-from ..frontend.program import Program
-from ..resolve.constant_values import NotConstant, default_of
-from ..typecheck import infer
-from ..typecheck.conversions import Action, Conversion
-from ..typecheck.model import Type
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.decimals import has_decimals
+from ...frontend.program import Program
+from ...resolve.stored.constant_values import NotConstant, default_of
+from ...typecheck import infer
+from ...typecheck.conversions import Action, Conversion
+from ...typecheck.model import Type
+from ..memory_model import values as v
+from ..memory_model.type_paths import plain_name, reachable_types, validated_types
+from ..memory_model.values import (
+    DECIMAL,
+    FLOAT,
+    INT,
+    LIST,
+    MAP,
+    NULL,
+    STRING,
+    UNIT,
+    VARIANT,
+    Value,
+    choice,
+)
+from ..smt import terms as t
 from .execution import Execution
 from .functions import key_number
-from .type_paths import plain_name, reachable_types, validated_types
-from .values import DECIMAL, FLOAT, INT, LIST, MAP, NULL, STRING, UNIT, VARIANT, Value, choice
 
 _EXACT_FLOAT = t.number(2**53)
 

@@ -7,16 +7,34 @@ from dataclasses import replace
 from fractions import Fraction
 from functools import cache, partial
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..typecheck.model import Type
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...typecheck.model import Type
+from ..memory_model import values as v
+from ..memory_model.type_paths import (
+    declared_name,
+    reachable_types,
+    runtime_kind,
+    validated_types,
+    variants_of,
+)
+from ..memory_model.values import (
+    BOOL,
+    DECIMAL,
+    FLOAT,
+    INT,
+    LIST,
+    MAP,
+    OTHER,
+    STRING,
+    UNIT,
+    Types,
+    Value,
+)
+from ..smt import terms as t
+from ..smt.terms import Path, Sort, Symbol, Term
 from .execution import Execution
 from .operators import length
-from .terms import Path, Sort, Symbol, Term
-from .type_paths import declared_name, reachable_types, runtime_kind, validated_types, variants_of
-from .values import BOOL, DECIMAL, FLOAT, INT, LIST, MAP, OTHER, STRING, UNIT, Types, Value
 
 _OF_STATIC_KINDS: dict[str, Types] = {
     INT: (INT,),

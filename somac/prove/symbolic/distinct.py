@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..typecheck import infer
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...typecheck import infer
+from ..memory_model import values as v
+from ..memory_model.values import BOOL, INT, STRING, UNIT, VARIANT, Value
+from ..smt import terms as t
+from ..smt.terms import ONE, ZERO, Term
 from .evaluator import Evaluator
 from .execution import Gap
 from .keys import tuple_of
-from .terms import ONE, ZERO, Term
-from .values import BOOL, INT, STRING, UNIT, VARIANT, Value
 
 
 def distinct(code: Evaluator, items: Value, node: n.Node) -> Value:

@@ -6,14 +6,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from ..frontend import nodes as n
-from ..resolve.bodies import Body
-from ..resolve.scopes import Scopes, Var
-from .context import Context
+from ...frontend import nodes as n
+from ...resolve.code.bodies import Body
+from ...resolve.code.scopes import Scopes, Var
+from ..memory_model.context import Context
+from ..memory_model.values import Value
+from ..smt.terms import Term
 from .execution import Execution
 from .operators import Operators
-from .terms import Term
-from .values import Value
 
 
 @dataclass

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from ..frontend import nodes as n
-from ..frontend.source import Span
-from . import terms as t
-from .state import BEFORE, HAS, State, thinned, written
-from .tables import RowTypes, Table
-from .terms import FALSE, TRUE, Path, Sort, Symbol, Term
-from .values import ANY, Types, Value, symbolic
+from ...frontend import nodes as n
+from ...frontend.source import Span
+from ..memory_model.state import BEFORE, HAS, State, thinned, written
+from ..memory_model.tables import RowTypes, Table
+from ..memory_model.values import ANY, Types, Value, symbolic
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Path, Sort, Symbol, Term
 
 
 class Unmodelled(Exception):

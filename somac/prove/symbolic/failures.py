@@ -10,31 +10,31 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import RUN_OPERATIONS
-from ..frontend.program import Program
-from ..frontend.source import Span
-from ..plan.workflow_loops import always_leaves
-from ..resolve.audiences import audience_of
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import BuiltinCall
-from ..resolve.policies import RowPolicy, policies_of
-from ..resolve.unique_fields import field_path, unique_fields
-from ..typecheck.conversions import Action
-from . import terms as t
-from . import values as v
-from .context import Context
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import RUN_OPERATIONS
+from ...frontend.program import Program
+from ...frontend.source import Span
+from ...plan.workflow_loops import always_leaves
+from ...resolve.access.audiences import audience_of
+from ...resolve.access.policies import RowPolicy, policies_of
+from ...resolve.annotations.unique_fields import field_path, unique_fields
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import BuiltinCall
+from ...typecheck.conversions import Action
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE, State
+from ..memory_model.type_paths import row_type
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from .conversions import is_static
 from .declared_types import argument, within_bounds
 from .execution import Execution, Progress, Write, stored_row
 from .file_failures import may_need_content, may_reject_file
 from .interpreter import Interpreter
 from .run_operations import RunOperations
-from .state import BEFORE, State
-from .terms import FALSE, TRUE, Term
-from .type_paths import row_type
-from .values import Value
 
 _NEVER_REJECT = frozenset(
     {"persistent", "ephemeral", "consistent", "local", "public", "private", "encrypted", "ttl"}

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import BuiltinCall
-from ..resolve.wire_options import holds_streamed_files, streams_files
-from ..typecheck import infer
-from ..typecheck.model import Type
-from .context import Context
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import BuiltinCall
+from ...typecheck import infer
+from ...typecheck.model import Type
+from ..memory_model.context import Context
+from ..memory_model.tables import Table
+from ..memory_model.type_paths import reachable_types
 from .list_queries import QUERIES
-from .tables import Table
-from .type_paths import reachable_types
 
 _PASS_FILES_ON = QUERIES | {
     *("list", "push", "with", "without", "merge", "len", "first", "last", "nth"),

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from . import terms as t
-from . import values as v
+from ..memory_model import values as v
+from ..smt import terms as t
+from ..smt.terms import Path, Sort, Symbol, Term
 from .execution import Execution
-from .terms import Path, Sort, Symbol, Term
 
 ROUNDINGS = ("half_up", "half_even", "half_down", "up", "down", "ceil", "floor")
 

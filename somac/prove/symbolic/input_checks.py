@@ -17,17 +17,17 @@ from somart.core.model.stored_types import SUBMISSION
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.form_records import form_record
-from ..frontend.program import Program
-from . import terms as t
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.form_records import form_record
+from ...frontend.program import Program
+from ..memory_model.type_paths import payload_types, variants_of
+from ..memory_model.values import FLOAT, LIST, MAP, STRING, VARIANT, Value
+from ..smt import terms as t
+from ..smt.terms import ITEM, Path, Term
 from .declared_types import argument, guarantees, is_within, within_bounds
 from .operators import length
-from .terms import ITEM, Path, Term
 from .times import SCALES
-from .type_paths import payload_types, variants_of
-from .values import FLOAT, LIST, MAP, STRING, VARIANT, Value
 
 _PATTERN, _EMAIL, _UUID = FORMATS = "matches pattern", "is_email", "is_uuid"
 

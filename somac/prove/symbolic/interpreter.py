@@ -9,34 +9,46 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import assert_never
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.bodies import Body
-from ..resolve.constant_values import param_default
-from ..resolve.jobs import is_step_job
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ..resolve.rights import is_exempt
-from ..typecheck import infer
-from ..typecheck.entity_ids import ENTITY_BODIES
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.expansion.builtin_types import formatted_types
+from ...resolve.access.rights import is_exempt
+from ...resolve.code.bodies import Body
+from ...resolve.code.jobs import is_step_job
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ...resolve.stored.constant_values import param_default
+from ...typecheck import infer
+from ...typecheck.rules.entity_ids import ENTITY_BODIES
+from ..limits import NODES_PER_STEP
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.values import (
+    BOOL,
+    INT,
+    LIST,
+    MAP,
+    NOTHING,
+    NULL,
+    OTHER,
+    STRING,
+    UNIT,
+    Value,
+    choice,
+)
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from .builtin_calls import Builtins
-from .context import Context
 from .conversions import constant, converted
 from .declared_types import with_static_type
 from .evaluator import Frame
 from .execution import Execution, Gap, Unmodelled
 from .functions import applied
-from .limits import NODES_PER_STEP
 from .list_queries import ListQueries
 from .loops import Loops
 from .operators import Operators, first_of
 from .patterns import matches
 from .policy_memory import PolicyMemory
-from .terms import FALSE, TRUE, Term
 from .times import time_call
-from .values import BOOL, INT, LIST, MAP, NOTHING, NULL, OTHER, STRING, UNIT, Value, choice
 
 _TYPED = n.Name | n.Field | n.Method | n.Call | n.Binary
 _Number = n.Int | n.Duration | n.Float | n.Percent

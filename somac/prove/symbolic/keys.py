@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.program import Program
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.program import Program
+from ..memory_model import values as v
+from ..memory_model.tables import Table
+from ..memory_model.values import INT, STRING, VARIANT, Value
+from ..smt import terms as t
+from ..smt.terms import TRUE, Sort, Term
 from .conversions import as_declared, is_static
 from .evaluator import Evaluator
 from .functions import key_number
-from .tables import Table
-from .terms import TRUE, Sort, Term
-from .values import INT, STRING, VARIANT, Value
 
 
 def tuple_of(parts: Sequence[Term]) -> Term:

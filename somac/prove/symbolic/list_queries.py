@@ -6,17 +6,17 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from ..frontend import nodes as n
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ..memory_model import values as v
+from ..memory_model.values import EXACT, LIST, MAP, NULL, UNIT, Value
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from .evaluator import Evaluator
 from .execution import Gap
 from .loop_heads import LoopHead
 from .loops import Iteration, Loops, iterate
 from .operators import described, first_of
-from .terms import FALSE, TRUE, Term
 from .times import common_scale
-from .values import EXACT, LIST, MAP, NULL, UNIT, Value
 
 QUERIES = frozenset({"map", "filter", "find", "any", "all", "count", "reduce"})
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from ..frontend.source import Span
-from . import terms as t
-from . import values as v
+from ...frontend.source import Span
+from ..memory_model import values as v
+from ..memory_model.tables import Table
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import Symbol, Term
 from .execution import Checkpoint, Execution, Gap, Write
-from .tables import Table
-from .terms import Symbol, Term
-from .values import Value
 
 
 class LoopHead:

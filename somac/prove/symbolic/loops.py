@@ -10,23 +10,23 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.scopes import Var
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.scopes import Var
+from ..limits import UNROLLED_ITEMS
+from ..memory_model import values as v
+from ..memory_model.finite_sums import positions_in
+from ..memory_model.state import Layer
+from ..memory_model.tables import Table
+from ..memory_model.values import EXACT, LIST, NULL, Value
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Path, Sort, Term
 from .batches import run_each
 from .evaluator import Evaluator
 from .execution import Execution, Gap, Progress, Write
-from .finite_sums import positions_in
-from .limits import UNROLLED_ITEMS
 from .loop_heads import LoopHead
 from .operators import described, first_of
 from .policy_memory import PolicyMemory
-from .state import Layer
-from .tables import Table
-from .terms import FALSE, TRUE, Path, Sort, Term
-from .values import EXACT, LIST, NULL, Value
 
 K = TypeVar("K")
 R = TypeVar("R")

@@ -7,19 +7,30 @@ from functools import partial
 
 from somart.core.model.stored_types import parse_type
 
-from ..frontend import nodes as n
-from ..frontend.foreign_keys import KEY, SET_NULL, ForeignKey, cascades_from, foreign_keys
-from ..frontend.printer import type_text
-from ..frontend.program import sections, slots_of
-from ..frontend.row_rules import Change
-from ..frontend.slot_operations import OPERATIONS
-from ..resolve.bodies import Body
-from ..resolve.fresh_keys import inserting_handlers
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.stored_names import stored_names
-from ..resolve.unique_fields import field_path, unique_fields
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.declarations.foreign_keys import (
+    KEY,
+    SET_NULL,
+    ForeignKey,
+    cascades_from,
+    foreign_keys,
+)
+from ...frontend.declarations.row_rules import Change
+from ...frontend.program import sections, slots_of
+from ...frontend.syntax.printer import type_text
+from ...resolve.annotations.unique_fields import field_path, unique_fields
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import FoundSlot
+from ...resolve.data_flow.fresh_keys import inserting_handlers
+from ...resolve.stored.stored_names import stored_names
+from ..memory_model import values as v
+from ..memory_model.state import BEFORE, ORIGIN, State
+from ..memory_model.tables import Table, states_of
+from ..memory_model.type_paths import row_type
+from ..memory_model.values import BOOL, NOTHING, NULL, STRING, UNIT, Value, choice
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from .conversions import as_declared, is_static
 from .declared_types import argument, as_read, checked, within_bounds
 from .evaluator import Evaluator
@@ -27,11 +38,6 @@ from .execution import Execution, Gap, Unmodelled, stored_row
 from .input_checks import is_uuid
 from .keys import is_valid, stored_key, visible_key
 from .operators import is_json, parsed
-from .state import BEFORE, ORIGIN, State
-from .tables import Table, states_of
-from .terms import FALSE, TRUE, Term
-from .type_paths import row_type
-from .values import BOOL, NOTHING, NULL, STRING, UNIT, Value, choice
 
 
 def status(run: Execution, table: Table, key: Term) -> Term:

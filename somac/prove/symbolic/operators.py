@@ -9,17 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import has_tuple_keys
-from ..frontend.program import Program
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from . import terms as t
-from . import values as v
-from .execution import Execution, Gap
-from .functions import rank
-from .terms import FALSE, TRUE, Path, Sort, Symbol, Term
-from .times import common_scale
-from .values import (
+from ...frontend import nodes as n
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.expansion.builtin_types import has_tuple_keys
+from ...frontend.program import Program
+from ..memory_model import values as v
+from ..memory_model.values import (
     BOOL,
     DECIMAL,
     EXACT,
@@ -36,6 +31,11 @@ from .values import (
     Value,
     choice,
 )
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Path, Sort, Symbol, Term
+from .execution import Execution, Gap
+from .functions import rank
+from .times import common_scale
 
 _EXACT: dict[str, Callable[[Term, Term], Term]] = {"+": t.add, "-": t.sub, "*": t.mul}
 _LARGEST_INT64 = t.number(2**63 - 1)

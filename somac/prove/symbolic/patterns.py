@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import assert_never
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.scopes import Var
-from . import terms as t
-from . import values as v
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.scopes import Var
+from ..memory_model import values as v
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from .evaluator import Evaluator
 from .execution import Gap
-from .terms import FALSE, TRUE, Term
-from .values import Value
 
 
 def matches(code: Evaluator, patterns: Sequence[n.Pattern], subject: Value) -> Term:

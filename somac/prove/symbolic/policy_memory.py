@@ -10,21 +10,21 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
-from ..frontend import nodes as n
-from ..frontend.policies import READ
-from ..resolve.name_resolution import FoundSlot
-from ..resolve.policies import RowPolicy, policies_of
+from ...frontend import nodes as n
+from ...frontend.declarations.policies import READ
+from ...resolve.access.policies import RowPolicy, policies_of
+from ...resolve.code.name_resolution import FoundSlot
+from ..memory_model import values as v
+from ..memory_model.tables import Table
+from ..memory_model.type_paths import row_type
+from ..memory_model.values import NULL, Value, choice
+from ..smt import terms as t
+from ..smt.terms import FALSE, TRUE, Term
 from . import assumptions
-from . import terms as t
-from . import values as v
 from .evaluator import Evaluator
 from .execution import stored_row
 from .keys import visible_key
 from .memory import Memory
-from .tables import Table
-from .terms import FALSE, TRUE, Term
-from .type_paths import row_type
-from .values import NULL, Value, choice
 
 _OF_STORING = (READ, "insert", "update")
 

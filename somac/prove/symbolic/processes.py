@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from . import terms as t
+from ..smt import terms as t
 from .execution import Checkpoint, Obligation
 
 

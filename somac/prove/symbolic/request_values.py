@@ -12,19 +12,19 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
-from somart.core.http.routing import DOCS, DOCUMENT
+from somart.core.http.routes.routing import DOCS, DOCUMENT
 from somart.core.model.parameter_sources import COOKIE, HEADER, OUTSIDE_BODY
 from somart.core.model.path_template import ANY_TEXT, REMAINDER, VARIABLE, Segment, segments_of
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, per_program
-from ..resolve.routes import routed_handlers
-from ..resolve.wire_options import parameter_sources
-from . import terms as t
+from ...frontend import nodes as n
+from ...frontend.program import Program, per_program
+from ...resolve.annotations.routes import routed_handlers
+from ...resolve.annotations.wire_options import parameter_sources
+from ..memory_model.type_paths import variants_of
+from ..memory_model.values import BOOL, INT, LIST, STRING, UNIT, VARIANT, Value
+from ..smt import terms as t
+from ..smt.terms import Term
 from .input_checks import formats_in, is_uuid, matches_pattern
-from .terms import Term
-from .type_paths import variants_of
-from .values import BOOL, INT, LIST, STRING, UNIT, VARIANT, Value
 
 _PLAIN = "^[A-Za-z0-9_-]+$"
 """What a header, a cookie and a remainder are certain to carry unchanged."""

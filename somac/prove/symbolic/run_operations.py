@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Builtin
-from ..frontend.foreign_keys import REFERENCES
-from ..frontend.program import sections
-from ..resolve.bodies import Body, rule_body
-from ..resolve.rule_reads import rule_reads
-from . import terms as t
-from . import values as v
-from .context import Context
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Builtin
+from ...frontend.declarations.foreign_keys import REFERENCES
+from ...frontend.program import sections
+from ...resolve.code.bodies import Body, rule_body
+from ...resolve.data_flow.rule_reads import rule_reads
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.values import Value
+from ..smt import terms as t
+from ..smt.terms import Term
 from .execution import Execution, Progress, Unmodelled
 from .interpreter import Interpreter
-from .terms import Term
-from .values import Value
 
 
 def may_be_failed_request(result: Value) -> Term:

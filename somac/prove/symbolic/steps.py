@@ -7,19 +7,28 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import formatted_types
-from ..frontend.program import handlers_of, sections
-from ..resolve.backfills import backfills_of
-from ..resolve.bodies import Body, statement_bodies
-from ..resolve.jobs import JobCall, internal_handlers, is_outside
-from ..resolve.routes import ERROR_HANDLER, START_HOOKS, is_published, is_server_hook, served_cell
-from ..resolve.scale_settings import is_shared
+from ...frontend import nodes as n
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.program import handlers_of, sections
+from ...resolve.annotations.routes import (
+    ERROR_HANDLER,
+    START_HOOKS,
+    is_published,
+    is_server_hook,
+    served_cell,
+)
+from ...resolve.annotations.scale_settings import is_shared
+from ...resolve.code.bodies import Body, statement_bodies
+from ...resolve.code.jobs import JobCall, internal_handlers, is_outside
+from ...resolve.stored.backfills import backfills_of
+from ..memory_model import values as v
+from ..memory_model.context import Context
+from ..memory_model.state import BEFORE
+from ..memory_model.tables import Table, states_of
+from ..memory_model.values import Value
+from ..smt import terms as t
 from . import assumptions
-from . import terms as t
-from . import values as v
 from .callers import caller_of, job_caller, request_to
-from .context import Context
 from .declared_types import argument, within_bounds
 from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
 from .failures import FallibleInterpreter, WorkflowExecution
@@ -29,10 +38,7 @@ from .interpreter import Interpreter
 from .memory import status
 from .processes import on_other_process
 from .request_values import can_be_sent, fits_path
-from .state import BEFORE
-from .tables import Table, states_of
 from .times import SCALES
-from .values import Value
 
 _UNTYPED = frozenset({"request", "ws"})
 """The handlers whose arguments the runtime does not validate."""

@@ -15,13 +15,13 @@ from typing import NamedTuple
 from somart.core.model.time_zones import EPOCH
 from somart.core.values.dates import datetime_text, parse_date, parse_datetime
 
+from ..memory_model import values as v
+from ..memory_model.values import INT, STRING, UNIT, Value
+from ..smt import terms as t
+from ..smt.terms import ZERO, Term
 from . import assumptions
-from . import terms as t
-from . import values as v
 from .execution import Execution
 from .functions import is_time, rank
-from .terms import ZERO, Term
-from .values import INT, STRING, UNIT, Value
 
 _DAY_MS = 86_400_000
 MILLISECOND = t.number(1000)

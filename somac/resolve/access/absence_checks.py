@@ -12,18 +12,18 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import Effect
-from ..frontend.program import Program, per_program, sections
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program, per_program, sections
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.effects import Operation, combined, effects_of
+from ..code.scopes import Var
 from . import absence_values as a
 from .absence_values import EMPTY, UNKNOWN, Flow, Outcome, opaque, truth_of
-from .bodies import Body
-from .call_syntax import literal_string
-from .effects import Operation, combined, effects_of
 from .policies import followed_slot, is_per_user, restricting
 from .rights import is_exempt, rights_of
-from .scopes import Var
 
 REQUEST_TEXT = "caller"
 USER_TEXT = f"{REQUEST_TEXT}.user"

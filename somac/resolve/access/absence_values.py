@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-from ..frontend.builtins import BUILTINS, Items
+from ...frontend.catalogue.builtins import BUILTINS, Items
 
 
 class Vague(Enum):

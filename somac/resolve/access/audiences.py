@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from .access_control import PUBLIC
-from .bodies import Body
-from .name_resolution import FoundSlot, resolve
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ..annotations.access_control import PUBLIC
+from ..code.bodies import Body
+from ..code.name_resolution import FoundSlot, resolve
 
 
 def is_public_slot(slot: n.Slot) -> bool:

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children
-from ..frontend.policies import READ
-from ..frontend.program import Program, bare_name
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...frontend.declarations.policies import READ
+from ...frontend.program import Program, bare_name
+from ..annotations.access_control import ROLE, names_of
+from ..code.bodies import Body
+from ..code.call_syntax import calls
+from ..code.effects import effects_of
 from .absence_checks import REQUEST_TEXT, USER_TEXT, AbsenceCheck, HiddenRead
-from .access_control import ROLE, names_of
-from .bodies import Body
-from .call_syntax import calls
-from .effects import effects_of
 from .policies import RowPolicy, policies_at, restricting
 from .rights import is_exempt, rights_of
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import tuple_key
-from ..frontend.builtins import Effect
-from ..frontend.foreign_keys import foreign_keys
-from ..frontend.policies import READ, operations_of
-from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
-from .access_control import PUBLIC
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.foreign_keys import foreign_keys
+from ...frontend.declarations.policies import READ, operations_of
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ..annotations.access_control import PUBLIC
+from ..code.bodies import Body, handler_body
+from ..code.call_syntax import calls
+from ..code.effects import Operation, effects_of
 from .audiences import named_slot
-from .bodies import Body, handler_body
-from .call_syntax import calls
-from .effects import Operation, effects_of
 
 BYPASS = "bypass_policies"
 """The annotation of a handler that runs as the system, with all that it calls."""

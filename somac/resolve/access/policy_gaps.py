@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from ..frontend.builtins import Effect
-from ..frontend.policies import READ
-from ..frontend.program import Program
-from .access_control import ROLE, SIGNED, names_of
-from .bodies import Body
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.policies import READ
+from ...frontend.program import Program
+from ..annotations.access_control import ROLE, SIGNED, names_of
+from ..code.bodies import Body
+from ..code.effects import effects_of
+from ..code.jobs import job_targets
+from ..code.name_resolution import FoundSlot
 from .defeated_checks import admits_any_user
-from .effects import effects_of
-from .jobs import job_targets
-from .name_resolution import FoundSlot
 from .policies import RowPolicy, bypasses, policies_of, restricting
 from .rights import client_handlers
 

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, walk
-from ..frontend.builtins import Effect
-from ..frontend.program import Program
-from .bodies import Body
-from .each_sources import EachSources
-from .effects import Operation, effects_of
-from .jobs import JobCall, job_calls, job_targets
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program
+from ..code.bodies import Body
+from ..code.effects import Operation, effects_of
+from ..code.jobs import JobCall, job_calls, job_targets
+from ..data_flow.each_sources import EachSources
 from .policies import policies_of, restricting, slots_at, uses_key
 
 EVENTS = Effect.EMIT | Effect.PUBLISH

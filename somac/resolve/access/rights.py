@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.program import LoweredWorkflow, Program, per_program, slots_of
-from .access_control import access_of
+from ...frontend import nodes as n
+from ...frontend.program import LoweredWorkflow, Program, per_program, slots_of
+from ..annotations.access_control import access_of
+from ..annotations.routes import ERROR_HANDLER, START_HOOKS, is_published
+from ..code.bodies import Body
+from ..code.callgraph import call_graph
+from ..code.jobs import internal_handlers, job_calls, job_targets
 from .audiences import named_row
-from .bodies import Body
-from .callgraph import call_graph
-from .jobs import internal_handlers, job_calls, job_targets
 from .policies import bypasses, policies_of
-from .routes import ERROR_HANDLER, START_HOOKS, is_published
 
 
 @per_program

@@ -5,10 +5,14 @@ from __future__ import annotations
 import re
 from itertools import zip_longest
 
-from ..frontend import nodes as n
-from ..frontend.identity_handlers import AUTHENTICATE, identity_handlers, identity_kind
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, handlers_of
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.declarations.identity_handlers import (
+    AUTHENTICATE,
+    identity_handlers,
+    identity_kind,
+)
+from ...frontend.program import Program, handlers_of
 
 USER, ROLE, SIGNED = "user", "role", "signed"
 NAMED = (ROLE, SIGNED)

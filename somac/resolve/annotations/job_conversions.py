@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import LIVE_KINDS, Program
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import LIVE_KINDS, Program
 from .scale_settings import consistency_of
 
 

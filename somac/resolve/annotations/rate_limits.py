@@ -7,9 +7,9 @@ import re
 from somart.core.base.units import TIME_UNITS
 from somart.core.model.rate_limits import BY_CLAIM, KEY_SEPARATOR, RateLimit
 
-from ..frontend import nodes as n
-from ..frontend.cell_guards import RATE_LIMIT, is_served
-from ..frontend.program import REQUEST, Program
+from ...frontend import nodes as n
+from ...frontend.declarations.cell_guards import RATE_LIMIT, is_served
+from ...frontend.program import REQUEST, Program
 from .routes import routed_handlers
 
 FAILURES = "failures"

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from somart.core.base.byte_sizes import bytes_of
 
-from ..frontend import nodes as n
-from ..frontend.cell_guards import MAIN, RATE_LIMIT
-from ..frontend.identity_handlers import AUTHENTICATE, identity_kind
-from ..frontend.program import Program, handlers_of
+from ...frontend import nodes as n
+from ...frontend.declarations.cell_guards import MAIN, RATE_LIMIT
+from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_kind
+from ...frontend.program import Program, handlers_of
 from .access_control import PUBLIC, access_of, names_of
 
 STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ..frontend import nodes as n
-from ..frontend.program import LIVE_KINDS, Program, per_program, sections
-from ..frontend.program_scale import is_local, top_level_scales
+from ...frontend import nodes as n
+from ...frontend.declarations.program_scale import is_local, top_level_scales
+from ...frontend.program import LIVE_KINDS, Program, per_program, sections
 
 REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""

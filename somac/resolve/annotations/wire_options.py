@@ -9,12 +9,12 @@ from somart.core.model import parameter_sources as sources
 from somart.core.model.path_template import VARIABLE
 from somart.core.model.stored_types import NO_OPTIONS, WireOptions
 
-from ..frontend import nodes as n
-from ..frontend import wire_notes as notes
-from ..frontend.ast_walk import walk
-from ..frontend.form_records import form_record, takes_form
-from ..frontend.program import Program
-from ..frontend.wire_notes import note_of, option_of
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.expansion import wire_notes as notes
+from ...frontend.expansion.form_records import form_record, takes_form
+from ...frontend.expansion.wire_notes import note_of, option_of
+from ...frontend.program import Program
 from .routes import EMBED, max_body_of, routed_handlers
 
 _UPLOAD_CONTENT = {"bytes", "text", "base64"}

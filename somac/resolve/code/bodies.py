@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.printer import calendar_text
-from ..frontend.program import LIVE_KINDS, handlers_of, sections
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.program import LIVE_KINDS, handlers_of, sections
+from ...frontend.syntax.printer import calendar_text
 
 RULE_NAMES = ("_id",)
 MACHINE_NAMES = ("_from", "_to", "_id")

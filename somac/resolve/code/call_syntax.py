@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..frontend import nodes as n
+from ...frontend import nodes as n
 
 
 def calls(nodes: Iterable[n.Node]) -> Iterator[n.Call]:

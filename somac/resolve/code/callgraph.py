@@ -12,12 +12,12 @@ from functools import cached_property
 
 from somart.core.base.graphs import strongly_connected_components
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.foreign_keys import cascades_from
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, per_program, sections
-from ..frontend.slot_operations import OPERATIONS, WRITES
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.catalogue.slot_operations import OPERATIONS, WRITES
+from ...frontend.declarations.foreign_keys import cascades_from
+from ...frontend.program import Program, per_program, sections
 from .bodies import Body, all_bodies
 from .call_syntax import literal_string
 from .name_resolution import BuiltinCall, HandlerCall, resolve

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 
 
 def in_steps(root: n.Node) -> bool:

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.builtins import HIGHER_ORDER, Builtin, Effect
-from ..frontend.foreign_keys import cascades_from
-from ..frontend.program import Program, per_program
-from ..frontend.slot_operations import WRITES, canonical_name
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Effect
+from ...frontend.catalogue.slot_operations import WRITES, canonical_name
+from ...frontend.declarations.foreign_keys import cascades_from
+from ...frontend.program import Program, per_program
 from .bodies import Body, handler_body
 from .call_syntax import literal_string
 from .callgraph import CallEdge, call_graph

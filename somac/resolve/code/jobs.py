@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, handlers_of, per_program, python_of
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.program import Program, handlers_of, per_program, python_of
+from ..annotations.routes import is_published, unrouted_handlers
 from .bodies import Body
 from .each_loops import in_steps
 from .name_resolution import Resolution, resolve
-from .routes import is_published, unrouted_handlers
 
 DONE, FAILED = "_done", "_failed"
 """The name suffixes of the callbacks that receive a job's result and its final error. They are

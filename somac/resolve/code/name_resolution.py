@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtin_names import yields_to_handlers
-from ..frontend.builtins import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.catalogue.builtins import (
     BACKFILL_SLOT,
     BUILTINS,
     HIGHER_ORDER,
@@ -25,8 +25,8 @@ from ..frontend.builtins import (
     SETTING,
     Builtin,
 )
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program, VariantInfo, per_program, sections, slots_of
+from ...frontend.expansion.builtin_names import yields_to_handlers
+from ...frontend.program import Program, VariantInfo, per_program, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
 from .call_syntax import calls, literal_string
 from .scopes import ScopeResolver, Scopes, Var

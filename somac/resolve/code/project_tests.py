@@ -7,7 +7,7 @@ from pathlib import Path
 
 from somart.core.base.editions import behaviours_of
 
-from ..frontend.editions import MANIFEST, edition_of
+from ...frontend.editions import MANIFEST, edition_of
 
 FOLDER = "tests"
 
@@ -22,7 +22,7 @@ def with_test_files(path: str) -> tuple[str, tuple[Path, ...]]:
         return path, ()
     if not behaviours_of(edition_of(str(project / MANIFEST))).isolated_tests:
         return path, ()  # the files of an older project may be programs of their own
-    from ..manifest import load_manifest  # lazy: slower to import than a cached check
+    from ...manifest import load_manifest  # lazy: slower to import than a cached check
 
     entry = project / load_manifest(project / MANIFEST)[0].package.entry
     if project != Path(path).parent:

@@ -9,8 +9,8 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, handlers_of, python_of
+from ...frontend import nodes as n
+from ...frontend.program import Program, handlers_of, python_of
 
 FILE_STREAMS = "file_streams"
 """The annotation that passes the `content` of every `File` as a stream."""

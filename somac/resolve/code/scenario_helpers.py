@@ -14,11 +14,11 @@ from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import replace
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names
-from ..frontend.builtins import IN_TESTS, SETTING, TEST_REQUEST
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.program import Program, sections
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names
+from ...frontend.catalogue.builtins import IN_TESTS, SETTING, TEST_REQUEST
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.program import Program, sections
 from .bodies import Body, handler_bodies
 from .each_loops import has_each
 from .name_resolution import HandlerCall, UnresolvedCall, resolve

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, assert_never
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, cached_by_class, children, walk
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, cached_by_class, children, walk
 
 
 @dataclass(eq=False, repr=False)

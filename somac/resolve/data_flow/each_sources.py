@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, Effect, Items
-from ..frontend.printer import type_text
-from ..frontend.slot_operations import OPERATIONS
-from .bodies import Body
-from .callgraph import CallGraph
-from .effects import combined, effects_of
-from .name_resolution import FoundSlot
-from .scopes import Var
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import HIGHER_ORDER, Effect, Items
+from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.syntax.printer import type_text
+from ..code.bodies import Body
+from ..code.callgraph import CallGraph
+from ..code.effects import combined, effects_of
+from ..code.name_resolution import FoundSlot
+from ..code.scopes import Var
 
 _FILTERS = frozenset({"filter", "filter_by"})
 _ROWS = frozenset({"values", "list"})

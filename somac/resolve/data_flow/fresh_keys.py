@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, walk
-from ..frontend.builtins import Effect
-from ..frontend.program import Program
-from .bodies import Body
-from .call_syntax import literal_string
-from .callgraph import call_graph
-from .effects import effects_of
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.callgraph import call_graph
+from ..code.effects import effects_of
 
 Fresh = frozenset[str]
 """The fields of a value that contain a new id. "" stands for the value itself."""

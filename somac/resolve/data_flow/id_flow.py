@@ -11,17 +11,17 @@ from typing import NamedTuple
 
 from somart.core.model.stored_types import IN_VALUES
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import supplied_names, walk
-from ..frontend.builtins import Effect
-from ..frontend.program import Program, per_program, sections
-from .bodies import Body
-from .call_syntax import literal_string
-from .callgraph import call_graph
-from .effects import effects_of
-from .name_resolution import FoundSlot
-from .routes import START_HOOKS
-from .stored_names import stored_names
+from ...frontend import nodes as n
+from ...frontend.ast_walk import supplied_names, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program, per_program, sections
+from ..annotations.routes import START_HOOKS
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.callgraph import call_graph
+from ..code.effects import effects_of
+from ..code.name_resolution import FoundSlot
+from ..stored.stored_names import stored_names
 
 Origins = set[tuple[str, str]]
 """The counters from which a value may come, each with the name of the body that draws from it."""

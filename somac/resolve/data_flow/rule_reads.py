@@ -7,19 +7,19 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import tuple_key
-from ..frontend.builtins import Effect
-from ..frontend.limits import RULE_FOLLOWED_CALLS
-from ..frontend.operators import COMPARISONS
-from ..frontend.program import Program, per_program, sections
-from ..frontend.slot_operations import HIDDEN_FIELDS
-from .bodies import Body, is_about_changes, rule_body
-from .call_syntax import literal_string
-from .effects import Operation, effects_of
-from .name_resolution import resolve
-from .scopes import Var
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.limits import RULE_FOLLOWED_CALLS
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.operators import COMPARISONS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.program import Program, per_program, sections
+from ..code.bodies import Body, is_about_changes, rule_body
+from ..code.call_syntax import literal_string
+from ..code.effects import Operation, effects_of
+from ..code.name_resolution import resolve
+from ..code.scopes import Var
 
 RULE_HANDLER = "_soma_rule_"
 """The name prefix of the handlers into which the verifier converts rules."""

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, children, walk
-from ..frontend.builtins import Effect
-from ..frontend.program import Program, per_program
-from ..frontend.settings import setting_read
-from .bodies import Body
-from .call_syntax import literal_string
-from .effects import Operation, effects_of
-from .jobs import JobCall, is_unique, job_calls
-from .name_resolution import BuiltinCall, HandlerCall, LocalCall
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, children, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.settings import setting_read
+from ...frontend.program import Program, per_program
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.effects import Operation, effects_of
+from ..code.jobs import JobCall, is_unique, job_calls
+from ..code.name_resolution import BuiltinCall, HandlerCall, LocalCall
 
 _ONE_WAY = frozenset({"len", "sha256", "sha512", "hmac", "hash_password", "check_password"})
 _TESTS = frozenset({"==", "!=", "<", "<=", ">", ">="})

@@ -6,14 +6,14 @@ from collections.abc import Iterable
 from hashlib import sha256
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, per_program, sections
-from ..frontend.slot_names import without_qualifiers
-from .bodies import Body
-from .call_syntax import literal_string
-from .callgraph import call_graph
-from .effects import effects_of
-from .jobs import job_calls, job_targets
+from ...frontend import nodes as n
+from ...frontend.linking.slot_names import without_qualifiers
+from ...frontend.program import Program, per_program, sections
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.callgraph import call_graph
+from ..code.effects import effects_of
+from ..code.jobs import job_calls, job_targets
 
 
 def _targets(program: Program, bodies: Iterable[Body]) -> set[str | None]:

@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.backfills import WRITES, local_name, slot_operation
-from ..frontend.program import Program, handlers_of, per_program, sections, slots_of, stored_name
-from .bodies import Body, handler_body
-from .callgraph import call_graph
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.declarations.backfills import WRITES, local_name, slot_operation
+from ...frontend.program import Program, handlers_of, per_program, sections, slots_of, stored_name
+from ..code.bodies import Body, handler_body
+from ..code.callgraph import call_graph
 from .stored_names import stored_names
 
 MigrationId = tuple[str, int]

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from somart.core.values import Value
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.constant_defaults import has_named_default, is_literal, scalar_literal
-from ..frontend.constant_evaluator import NotConstant, evaluate
-from ..frontend.decimals import has_decimals
-from ..frontend.program import Program, per_program
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.expansion.constant_defaults import has_named_default, is_literal, scalar_literal
+from ...frontend.expansion.constant_evaluator import NotConstant, evaluate
+from ...frontend.expansion.decimals import has_decimals
+from ...frontend.program import Program, per_program
 from .runtime_types import runtime_type
 from .type_facts import codecs_for
 

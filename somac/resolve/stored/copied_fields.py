@@ -6,13 +6,13 @@ from collections.abc import Collection
 from dataclasses import replace
 from itertools import permutations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, walk
-from ..frontend.migrations import steps_of
-from ..frontend.program import Program, slots_of
-from .bodies import handler_body
-from .call_syntax import literal_string
-from .name_resolution import resolve
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, walk
+from ...frontend.declarations.migrations import steps_of
+from ...frontend.program import Program, slots_of
+from ..code.bodies import handler_body
+from ..code.call_syntax import literal_string
+from ..code.name_resolution import resolve
 
 Path = tuple[str, ...]
 """The fields that lead to a part of a row. The whole row has none."""

@@ -9,18 +9,18 @@ from hashlib import sha256
 
 from somart.core.model.migration_spec import unmarked
 
-from ..frontend import nodes as n
-from ..frontend.ast_dump import written_class
-from ..frontend.ast_walk import bound_names, walk
-from ..frontend.constant_defaults import digested_default
-from ..frontend.printer import expr_text
-from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
-from ..frontend.slot_names import has_namesake
+from ...frontend import nodes as n
+from ...frontend.ast_walk import bound_names, walk
+from ...frontend.expansion.constant_defaults import digested_default
+from ...frontend.linking.slot_names import has_namesake
+from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ...frontend.syntax.ast_dump import written_class
+from ...frontend.syntax.printer import expr_text
+from ..code.bodies import Body, handler_body
+from ..code.call_syntax import literal_string
+from ..code.callgraph import call_graph
+from ..code.name_resolution import HandlerCall, LocalCall, resolve
 from .backfills import backfill_bodies
-from .bodies import Body, handler_body
-from .call_syntax import literal_string
-from .callgraph import call_graph
-from .name_resolution import HandlerCall, LocalCall, resolve
 from .stored_names import stored_name, stored_names
 
 _SPELLING = frozenset(

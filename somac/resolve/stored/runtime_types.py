@@ -6,7 +6,7 @@ import json
 
 from somart.core.model.stored_types import TypeName
 
-from ..frontend import nodes as n
+from ...frontend import nodes as n
 
 
 def runtime_type(ref: n.TypeRef) -> str:

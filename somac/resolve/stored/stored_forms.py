@@ -9,8 +9,8 @@ from typing import Any
 from somart.core.model.stored_types import StoredTypes
 from somart.core.storage.default_codec import encode_default
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, per_program, sections
+from ...frontend import nodes as n
+from ...frontend.program import Program, per_program, sections
 from .constant_values import NotConstant, default_of
 from .stored_names import Named, stored_name
 from .type_facts import runtime_types

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import rewrite
-from ..frontend.program import Named, Program, per_program, sections, stored_name
-from .bodies import Body
+from ...frontend import nodes as n
+from ...frontend.ast_walk import rewrite
+from ...frontend.program import Named, Program, per_program, sections, stored_name
+from ..code.bodies import Body
 
 __all__ = ["MACHINE", "Named", "StoredNames", "stored_name", "stored_names", "without_former_names"]
 

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, parse_type
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
-from ..frontend.builtin_types import formatted_types
-from ..frontend.decimals import has_decimals
-from ..frontend.printer import type_text
-from ..frontend.program import Program, per_program
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.decimals import has_decimals
+from ...frontend.program import Program, per_program
+from ...frontend.syntax.printer import type_text
+from ..annotations.wire_options import wire_options
 from .runtime_types import runtime_type
-from .wire_options import wire_options
 
 if TYPE_CHECKING:
     from somart.core.validation.codecs import Codecs

@@ -7,12 +7,12 @@ stream_csv(rows)
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import ROW_STREAMS, Effect
-from ..frontend.program import Program, per_program
-from .bodies import Body
-from .effects import ProgramEffects, effects_of
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import ROW_STREAMS, Effect
+from ...frontend.program import Program, per_program
+from ..code.bodies import Body
+from ..code.effects import ProgramEffects, effects_of
 
 _DOWNLOADS = ("send_file", *ROW_STREAMS)
 _ADD_HEADERS = ("with", "merge")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, per_program
-from .bodies import Body
-from .callgraph import call_graph
-from .name_resolution import resolve
-from .routes import ERROR_HANDLER
+from ...frontend import nodes as n
+from ...frontend.program import Program, per_program
+from ..annotations.routes import ERROR_HANDLER
+from ..code.bodies import Body
+from ..code.callgraph import call_graph
+from ..code.name_resolution import resolve
 
 _SEARCHES = ("contains", "starts_with", "ends_with", "index_of", "split", "replace", "slice")
 

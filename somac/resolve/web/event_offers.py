@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, handlers_of
-from .access_control import EVENTS, enforced_access, names_of
-from .bodies import Body, handler_bodies
-from .call_syntax import calls
-from .callgraph import CallGraph, call_graph
-from .jobs import internal_handlers
-from .routes import served_cell
+from ...frontend import nodes as n
+from ...frontend.program import Program, handlers_of
+from ..annotations.access_control import EVENTS, enforced_access, names_of
+from ..annotations.routes import served_cell
+from ..code.bodies import Body, handler_bodies
+from ..code.call_syntax import calls
+from ..code.callgraph import CallGraph, call_graph
+from ..code.jobs import internal_handlers
 
 Parts = tuple[str, ...]
 
@@ -20,7 +20,7 @@ _UNKNOWN: Parts = ("", "")
 
 
 class EventOffer(NamedTuple):
-    """The fields of `somart.core.http.event_access.EventOffer`."""
+    """The fields of `somart.core.http.messages.event_access.EventOffer`."""
 
     cell: str
     handler: str

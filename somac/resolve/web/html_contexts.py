@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..frontend import nodes as n
+from ...frontend import nodes as n
 from .html_attributes import is_boolean, is_custom, is_optional
 
 SPACE = " \t\n\r\f"

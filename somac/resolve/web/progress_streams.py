@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from .bodies import all_bodies
-from .effects import effects_of
-from .name_resolution import Resolution
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ..code.bodies import all_bodies
+from ..code.effects import effects_of
+from ..code.name_resolution import Resolution
 
 
 def stream_calls(resolution: Resolution, cell: n.Cell) -> Iterator[tuple[str, n.Node]]:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, python_of
-from .bodies import Body
-from .callgraph import call_graph
-from .name_resolution import resolve
+from ...frontend import nodes as n
+from ...frontend.program import Program, python_of
+from ..code.bodies import Body
+from ..code.callgraph import call_graph
+from ..code.name_resolution import resolve
 
 _OTHER_FIELDS = (
     *("via", "method", "path", "query", "headers", "cookies", "body", "base64", "files"),

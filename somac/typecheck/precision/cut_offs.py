@@ -11,19 +11,19 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children
-from ..frontend.builtins import ROW_STREAMS
-from ..resolve.call_syntax import literal_string
-from . import model as t
-from .calls import SENDING
-from .context import BodyContext, quoted
-from .findings import NodeFacts
-from .model import Type
-from .operators import ORDERINGS
-from .orders import DIRECTIONS
-from .program_types import ProgramTypes
-from .suspensions import Suspension
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...frontend.catalogue.builtins import ROW_STREAMS
+from ...resolve.code.call_syntax import literal_string
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..findings import NodeFacts
+from ..model import Type
+from ..program_types import ProgramTypes
+from ..rules.calls import SENDING
+from ..rules.operators import ORDERINGS
+from ..rules.orders import DIRECTIONS
+from ..rules.suspensions import Suspension
 
 _TypeOf = Callable[[n.Node], Type]
 _TOO_COMPLEX = "depends on types that are too many or too complex to follow"

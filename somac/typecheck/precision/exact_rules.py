@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from ..frontend import nodes as n
-from ..frontend.limits import TYPE_SIZE
-from ..resolve.call_syntax import literal_string
-from . import model as t
-from .builtin_calls import Call
-from .context import BodyContext
-from .model import Absence, Type
+from ...frontend import nodes as n
+from ...frontend.base.limits import TYPE_SIZE
+from ...resolve.code.call_syntax import literal_string
+from .. import model as t
+from ..context import BodyContext
+from ..model import Absence, Type
+from ..rules.builtin_calls import Call
 
 
 def nodes_with_rules(nodes: Iterable[n.Node]) -> list[n.Node]:

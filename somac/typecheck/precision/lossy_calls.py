@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..resolve.bodies import Body
-from .findings import UNORDERED, UNTYPED_WIRE
+from ...frontend import nodes as n
+from ...resolve.code.bodies import Body
+from ..findings import UNORDERED, UNTYPED_WIRE
+from ..program_types import ProgramTypes
 from .lost_types import Instance, Search
-from .program_types import ProgramTypes
 
 Use = tuple[Body, n.Call | n.Later | n.Emit]
 """A call, and the body that makes it."""

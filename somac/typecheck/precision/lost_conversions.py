@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children
-from . import model as t
-from .context import BodyContext
-from .conversions import Action, Conversion, action_for
-from .declarations import Declarations
-from .model import Type
-from .operators import ORDERINGS
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from .. import model as t
+from ..context import BodyContext
+from ..conversions import Action, Conversion, action_for
+from ..declarations import Declarations
+from ..model import Type
+from ..rules.operators import ORDERINGS
 
 TO_TYPE = (Action.WIDEN, Action.CHECK, Action.ADAPT)
 """The actions that give a value the type that is wanted."""

@@ -19,32 +19,32 @@ from copy import copy
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
-from ..frontend.limits import LOOP_PASSES
-from ..frontend.program import Program, per_program
-from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.jobs import JobCall, job_calls
-from . import model as t
-from .body_checker import BodyChecker
-from .context import BodyContext, quoted
-from .conversions import COMPUTED_NAMES, Action
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.base.limits import LOOP_PASSES
+from ...frontend.program import Program, per_program
+from ...frontend.source import Span
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.jobs import JobCall, job_calls
+from .. import model as t
+from ..body_checker import BodyChecker
+from ..context import BodyContext, quoted
+from ..conversions import COMPUTED_NAMES, Action
+from ..declarations import Declarations
+from ..findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
+from ..model import Type
+from ..program_types import ProgramTypes, infer
+from ..rules.generics import bound_types, exact_result, has_int_key_variable
+from ..rules.members import POSITIONAL_INDEX
+from ..rules.operators import compared_enums, time_function
+from ..rules.orders import KEYED, has_typed_items, named_fields
+from ..uses.written_types import Written, WrittenTypes, slot_lookup
 from .cut_offs import CutOffs, depends_on_untyped_values, inherited, marked
-from .declarations import Declarations
 from .exact_rules import exact_type, nodes_with_rules, tuple_with_items
-from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
-from .generics import bound_types, exact_result, has_int_key_variable
 from .lost_conversions import TO_TYPE, CompiledUses, unconverted_record
-from .members import POSITIONAL_INDEX
 from .mixed_types import mixes_types, typed_part
-from .model import Type
-from .operators import compared_enums, time_function
-from .orders import KEYED, has_typed_items, named_fields
-from .program_types import ProgramTypes, infer
 from .stored_reads import stored_reads
-from .written_types import Written, WrittenTypes, slot_lookup
 
 LOST_TYPE = "A467"
 UNCHECKED_NAME = "is accepted even if no field has that name"

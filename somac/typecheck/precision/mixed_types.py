@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..frontend import nodes as n
-from ..resolve.call_syntax import literal_string
-from . import model as t
-from .context import BodyContext
+from ...frontend import nodes as n
+from ...resolve.code.call_syntax import literal_string
+from .. import model as t
+from ..context import BodyContext
+from ..model import Type
 from .exact_rules import owned_fields
-from .model import Type
 
 _COMBINING = (n.If, n.Match, n.ListLit, n.Call)
 _UPDATES = ("map", "with", "without", "merge")

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ..frontend import nodes as n
-from . import model as t
-from .context import BodyContext, quoted
-from .findings import NOT_STORED, NodeFacts, Trap
-from .model import Type
+from ...frontend import nodes as n
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..findings import NOT_STORED, NodeFacts, Trap
+from ..model import Type
 
 
 def stored_reads(context: BodyContext, all_facts: Iterable[NodeFacts]) -> dict[int, Trap]:

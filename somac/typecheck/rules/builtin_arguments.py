@@ -1,12 +1,12 @@
-"""Checks the arguments of a builtin against its signatures in `frontend/builtin_table.py`."""
+"""Checks the arguments of a builtin against its signatures in `builtin_table.py`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtin_signatures import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtin_signatures import (
     FIELD_NAME,
     PLAIN_STRING,
     UNIT,
@@ -14,12 +14,12 @@ from ..frontend.builtin_signatures import (
     Signature,
     kinds_in,
 )
-from ..frontend.builtins import BUILTINS, Builtin
-from . import model as t
-from .context import BodyContext, quoted
-from .declarations import conversion
-from .findings import UNUSABLE_ARGUMENT
-from .model import Type
+from ...frontend.catalogue.builtins import BUILTINS, Builtin
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..declarations import conversion
+from ..findings import UNUSABLE_ARGUMENT
+from ..model import Type
 
 _FILE_FIELDS = {"name", "content_type", "content"}
 _UPLOAD_FIELDS = {"content", "text", "base64"}  # any one of them is enough

@@ -7,9 +7,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import (
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.limits import LOOP_PASSES
+from ...frontend.base.spelling import misspelt
+from ...frontend.catalogue.builtins import (
     BACKFILL_SLOT,
     BUILTINS,
     HIGHER_ORDER,
@@ -19,22 +21,20 @@ from ..frontend.builtins import (
     Builtin,
     Items,
 )
-from ..frontend.limits import LOOP_PASSES
-from ..frontend.spelling import misspelt
-from ..frontend.wire_notes import FILE
-from ..resolve.call_syntax import calls, literal_string
-from ..resolve.routes import ERROR_HANDLER
-from ..resolve.wire_options import is_file
+from ...frontend.expansion.wire_notes import FILE
+from ...resolve.annotations.routes import ERROR_HANDLER
+from ...resolve.annotations.wire_options import is_file
+from ...resolve.code.call_syntax import calls, literal_string
+from .. import model as t
+from ..context import BodyContext
+from ..conversions import Action, action_for, is_widened
+from ..declarations import conversion
+from ..findings import ERASING_SPREAD, UNORDERED
+from ..model import Absence, Type
 from . import forms, members, operators
-from . import model as t
 from .builtin_arguments import check_arguments
-from .context import BodyContext
-from .conversions import Action, action_for, is_widened
-from .declarations import conversion
 from .doubles import DOUBLES, double_call
 from .field_names import note_field_name
-from .findings import ERASING_SPREAD, UNORDERED
-from .model import Absence, Type
 from .orders import AGGREGATES, DIRECTIONS, KEYED, is_ordered, key_count, sort_keys, typed_fields
 from .patches import merged_fields
 from .record_equality import compare_records, complete_items

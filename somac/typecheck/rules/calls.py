@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend import nodes as n
-from ..frontend.builtins import ROW_STREAMS
-from ..frontend.migrations import result_label
-from ..resolve.audiences import audience_of
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ..resolve.routes import ERROR_HANDLER
-from . import model as t
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import ROW_STREAMS
+from ...frontend.declarations.migrations import result_label
+from ...resolve.access.audiences import audience_of
+from ...resolve.annotations.routes import ERROR_HANDLER
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from .. import model as t
+from ..context import BodyContext
+from ..conversions import Action, Conversion
+from ..model import Type
 from .builtin_arguments import check_arguments
 from .builtin_calls import builtin_call
-from .context import BodyContext
-from .conversions import Action, Conversion
 from .generics import generic_result, variables
-from .model import Type
 
 SENDING = {"to_json", "to_csv", "write_csv", "url_encode", "http_post", "http_request"}
 SENDING |= {"publish", "progress", "ws_send", "send_request", "issue_token"}

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect, builtins_with
-from ..frontend.program import python_of
-from ..frontend.spelling import nearest
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.jobs import is_outside
-from . import model as t
-from .context import BodyContext
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.builtins import Effect, builtins_with
+from ...frontend.program import python_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.jobs import is_outside
+from .. import model as t
+from ..context import BodyContext
+from ..model import Type
 
 DOUBLES = ("stub", "calls", "passthrough")
 _CONNECTIONS = {name for name in builtins_with(Effect.NETWORK) if not name.startswith("http_")}

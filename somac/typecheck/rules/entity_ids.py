@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.program import sections
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls, literal_string
-from ..resolve.callgraph import CallGraph
-from ..resolve.scopes import Scopes
-from . import model as t
-from .context import BodyContext
-from .conversions import Action, Conversion
-from .findings import NodeFacts
+from ...frontend import nodes as n
+from ...frontend.program import sections
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.callgraph import CallGraph
+from ...resolve.code.scopes import Scopes
+from .. import model as t
+from ..context import BodyContext
+from ..conversions import Action, Conversion
+from ..findings import NodeFacts
 
 ENTITY_BODIES = ("after", "guard", "effect")
 

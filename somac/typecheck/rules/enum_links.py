@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
-from ..frontend import nodes as n
-from ..frontend.text_edits import Edit
-from .context import BodyContext, quoted
-from .findings import ENUM_IN_URL
+from ...frontend import nodes as n
+from ...frontend.text_edits import Edit
+from ..context import BodyContext, quoted
+from ..findings import ENUM_IN_URL
 
 _IN_URL = re.compile(r"(?:[?&][\w.\[\]-]+=|https?://\S*/)\Z")
 

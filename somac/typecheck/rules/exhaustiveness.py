@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.limits import TYPE_SIZE, TYPED_DEPTH
-from . import model as t
-from .declarations import Declarations
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.base.limits import TYPE_SIZE, TYPED_DEPTH
+from .. import model as t
+from ..declarations import Declarations
+from ..model import Type
 
 _Row = Sequence[n.Node]
 _Parts = Mapping[object, Type]

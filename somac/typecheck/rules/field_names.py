@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 from somart.core.values.field_names import LOOKUP
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Items, items_of
-from ..resolve.call_syntax import literal_string
-from .context import BodyContext
-from .conversions import Action
-from .findings import UNUSABLE_ARGUMENT, ComputedName
-from .model import MAPS, NUMBERS, Type
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Items, items_of
+from ...resolve.code.call_syntax import literal_string
+from ..context import BodyContext
+from ..conversions import Action
+from ..findings import UNUSABLE_ARGUMENT, ComputedName
+from ..model import MAPS, NUMBERS, Type
 
 _NEVER_A_NAME = (*NUMBERS, *MAPS, "Bool", "Bytes", "List", "Date", "DateTime", "UUID")
 

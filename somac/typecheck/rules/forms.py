@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend import nodes as n
-from ..frontend.form_records import form_record
-from ..frontend.spelling import nearest
-from . import model as t
-from .context import BodyContext
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
+from ...frontend.expansion.form_records import form_record
+from .. import model as t
+from ..context import BodyContext
+from ..model import Type
 
 
 def new_form(context: BodyContext, args: Sequence[n.Expr]) -> Type:

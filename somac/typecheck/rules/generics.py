@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.limits import RECORD_DEPTH
-from ..resolve.bodies import Body
-from . import model as t
-from .context import BodyContext
-from .declarations import Declarations
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.base.limits import RECORD_DEPTH
+from ...resolve.code.bodies import Body
+from .. import model as t
+from ..context import BodyContext
+from ..declarations import Declarations
+from ..model import Type
 
 
 def bound_types(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> dict[str, Type]:

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.builtin_types import tuple_key
-from ..frontend.foreign_keys import cascades_from
-from ..frontend.printer import type_text
-from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
-from ..frontend.spelling import nearest
-from ..frontend.text_edits import Edit
-from ..resolve.bodies import is_about_changes
-from ..resolve.call_syntax import literal_string
-from . import model as t
-from .context import BodyContext, quoted
-from .conversions import Action
-from .declarations import RECORD_MARK
+from ...frontend import nodes as n
+from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from ...frontend.declarations.foreign_keys import cascades_from
+from ...frontend.expansion.builtin_types import tuple_key
+from ...frontend.syntax.printer import type_text
+from ...frontend.text_edits import Edit
+from ...resolve.code.bodies import is_about_changes
+from ...resolve.code.call_syntax import literal_string
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..conversions import Action
+from ..declarations import RECORD_MARK
+from ..findings import FIELD, RECORD_TEST, SHADOWED
+from ..model import Absence, Type
 from .entity_ids import convert_entity_id
 from .field_names import note_looked_up_name
-from .findings import FIELD, RECORD_TEST, SHADOWED
-from .model import Absence, Type
 from .record_sizes import PAIRS, SIZES, check_counted_fields, has_byte_size
 
 POSITIONAL_INDEX = "A468"

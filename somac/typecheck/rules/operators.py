@@ -6,12 +6,12 @@ from itertools import pairwise
 
 from somart.core.values.scalars import SCALARS
 
-from ..frontend import nodes as n
-from . import model as t
-from .context import BodyContext
-from .declarations import conversion
-from .findings import UNRELATED
-from .model import Type
+from ...frontend import nodes as n
+from .. import model as t
+from ..context import BodyContext
+from ..declarations import conversion
+from ..findings import UNRELATED
+from ..model import Type
 from .patches import suggest_spread
 from .record_equality import compare_records
 from .unset_variables import check_formatted

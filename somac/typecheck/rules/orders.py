@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.builtins import TEXT_SEARCH
-from ..frontend.program import Program, per_program
-from ..resolve.call_syntax import literal_string
-from . import model as t
-from .declarations import Declarations
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import TEXT_SEARCH
+from ...frontend.program import Program, per_program
+from ...resolve.code.call_syntax import literal_string
+from .. import model as t
+from ..declarations import Declarations
+from ..model import Type
 
 AGGREGATES = ("sum_by", "avg_by", "group_by", "agg")
 KEYED = ("sort_by", "min_by", "max_by", TEXT_SEARCH, *AGGREGATES)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..frontend import nodes as n
-from ..frontend.text_edits import Edit
-from . import model as t
-from .context import BodyContext, quoted
-from .conversions import Action, Conversion
-from .findings import RESETTING_PATCH
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.text_edits import Edit
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..conversions import Action, Conversion
+from ..findings import RESETTING_PATCH
+from ..model import Type
 
 
 def note_partial_reads(context: BodyContext, node: n.Node) -> None:

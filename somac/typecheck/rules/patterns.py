@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import assert_never
 
-from ..frontend import nodes as n
-from . import model as t
-from .context import BodyContext
-from .model import Absence, Type
+from ...frontend import nodes as n
+from .. import model as t
+from ..context import BodyContext
+from ..model import Absence, Type
 from .operators import compare
 
 

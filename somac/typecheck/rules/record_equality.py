@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from . import model as t
-from .context import BodyContext
-from .conversions import Action
-from .model import Type
+from ...frontend import nodes as n
+from .. import model as t
+from ..context import BodyContext
+from ..conversions import Action
+from ..model import Type
 
 _MAP_LIKE = (*t.MAPS, "Any")
 

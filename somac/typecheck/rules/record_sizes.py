@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..resolve.wire_options import is_file
-from . import model as t
-from .context import BodyContext, quoted
-from .declarations import REQUEST_FIELDS, Declarations
-from .findings import COUNTED_FIELDS
-from .model import Type
+from ...frontend import nodes as n
+from ...resolve.annotations.wire_options import is_file
+from .. import model as t
+from ..context import BodyContext, quoted
+from ..declarations import REQUEST_FIELDS, Declarations
+from ..findings import COUNTED_FIELDS
+from ..model import Type
 
 SIZES = ("len", "length", "size")
 DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.source import Span
-from ..resolve.name_resolution import Resolution
-from ..resolve.scopes import Scopes
-from . import model as t
-from .findings import NodeFacts
-from .model import Type
+from ...frontend import nodes as n
+from ...frontend.source import Span
+from ...resolve.code.name_resolution import Resolution
+from ...resolve.code.scopes import Scopes
+from .. import model as t
+from ..findings import NodeFacts
+from ..model import Type
 from .suspensions import has_lambda
 
 _Key = tuple[Span, type[n.Node], str]

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import cast
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.builtins import BUILTINS
-from ..resolve.jobs import is_outside
-from ..resolve.scopes import Var
-from . import model as t
-from .context import BodyContext
-from .flow import Changes
-from .model import Type
-from .narrowing import always_fails
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import BUILTINS
+from ...resolve.code.jobs import is_outside
+from ...resolve.code.scopes import Var
+from .. import model as t
+from ..context import BodyContext
+from ..flow import Changes
+from ..model import Type
+from ..narrowing import always_fails
 
 
 class Suspension(n.Node):

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
-from ..frontend.settings import setting_read
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import HandlerCall, Resolution
-from .context import BodyContext, quoted
+from ...frontend import nodes as n
+from ...frontend.declarations.settings import setting_read
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import HandlerCall, Resolution
+from ..context import BodyContext, quoted
 
 _STEPS = 4
 """The number of variables, defaults and helpers through which a value is followed."""

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.builtins import ROW_STREAMS, Effect
-from ..frontend.program import Program, per_program
-from ..resolve.bodies import Body
-from ..resolve.effects import effects_of
-from ..resolve.wire_options import holds_streamed_files, streams_files
-from .model import Type, has_untyped_part, inner_types
-from .program_types import infer
-from .record_sizes import SIZES, has_byte_size
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import ROW_STREAMS, Effect
+from ...frontend.program import Program, per_program
+from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import effects_of
+from ..model import Type, has_untyped_part, inner_types
+from ..program_types import infer
+from ..rules.record_sizes import SIZES, has_byte_size
 from .result_sources import ResultSources
 
 CONTENT = "content"

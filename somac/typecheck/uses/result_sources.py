@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Items, items_of
-from ..frontend.program import Program
-from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string
-from ..resolve.effects import effects_of
-from ..resolve.wire_options import holds_streamed_files
-from .model import Type, has_untyped_part, inner_types
-from .program_types import infer
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Items, items_of
+from ...frontend.program import Program
+from ...resolve.annotations.wire_options import holds_streamed_files
+from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.effects import effects_of
+from ..model import Type, has_untyped_part, inner_types
+from ..program_types import infer
 
 _REARRANGING = ("flatten", "group_by", "enumerate", "values", "entries")
 _COMBINING = ("map", "list", "merge", "push", "append", "zip", "with", "without", "response")

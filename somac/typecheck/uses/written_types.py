@@ -12,16 +12,16 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from ..frontend.program import sections
-from ..frontend.slot_operations import canonical_name
-from ..frontend.type_forms import type_variables
-from ..resolve.bodies import Body
-from . import model as t
-from .context import BodyContext
-from .findings import NodeFacts
-from .model import Absence, Type
-from .program_types import ProgramTypes
+from ...frontend import nodes as n
+from ...frontend.catalogue.slot_operations import canonical_name
+from ...frontend.expansion.type_forms import type_variables
+from ...frontend.program import sections
+from ...resolve.code.bodies import Body
+from .. import model as t
+from ..context import BodyContext
+from ..findings import NodeFacts
+from ..model import Absence, Type
+from ..program_types import ProgramTypes
 
 WRITTEN_TYPES_MAX = 16  # that are tried for one slot or field
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program, handlers_of, sections
-from ..resolve.bodies import statement_bodies
-from ..resolve.call_syntax import calls, literal_string
-from .report import CheckResult, ReportBlock, failed, passed, warned
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import Program, handlers_of, sections
+from ...resolve.code.bodies import statement_bodies
+from ...resolve.code.call_syntax import calls, literal_string
+from ..results.report import CheckResult, ReportBlock, failed, passed, warned
 
 PARENT = "(parent)"
 

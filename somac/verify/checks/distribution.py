@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterator
 
 from somart.core.base.editions import Behaviours, behaviours_of
 
-from ..frontend import nodes as n
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import sections, slots_of
-from ..resolve.scale_settings import scale_of, shards_of
-from .report import CheckResult, ReportBlock, advisory, failed, passed, warned
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.program import sections, slots_of
+from ...resolve.annotations.scale_settings import scale_of, shards_of
+from ..results.report import CheckResult, ReportBlock, advisory, failed, passed, warned
 
 NOT_ENFORCED = " — not enforced by this runtime"
 NODE_LOCAL = frozenset({"ephemeral", "local"})

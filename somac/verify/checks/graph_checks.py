@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from .handler_graph import EffectiveMachine
-from .kripke import Kripke, members
-from .report import CheckResult, CheckSubject, advisory, failed, passed, warned
-from .report_format import format_states
-from .state_graph import MachineGraph
+from ..logic.kripke import Kripke, members
+from ..machines.handler_graph import EffectiveMachine
+from ..machines.report_format import format_states
+from ..machines.state_graph import MachineGraph
+from ..results.report import CheckResult, CheckSubject, advisory, failed, passed, warned
 
 NEED_A_GUARD = ("sent", "approved", "deployed")  # In addition to terminal states.
 ENDLESS = (  # Cyclic machines, such as a room, a seat or a lease, are usually intended.

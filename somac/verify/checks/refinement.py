@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.program import sections
-from ..resolve.bodies import handler_bodies
-from ..resolve.call_syntax import calls, literal_string, options
-from ..resolve.name_resolution import resolve
-from .kripke import members
-from .machine_owner import MachineOwner
-from .report import CheckResult, CheckSubject, advisory, failed, passed, warned
-from .report_format import format_states
-from .state_graph import MachineGraph
-from .trace_steps import StepResolver, edges_taken
-from .transition_calls import TransitionCall
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.program import sections
+from ...resolve.code.bodies import handler_bodies
+from ...resolve.code.call_syntax import calls, literal_string, options
+from ...resolve.code.name_resolution import resolve
+from ..logic.kripke import members
+from ..machines.machine_owner import MachineOwner
+from ..machines.report_format import format_states
+from ..machines.state_graph import MachineGraph
+from ..machines.trace_steps import StepResolver, edges_taken
+from ..machines.transition_calls import TransitionCall
+from ..results.report import CheckResult, CheckSubject, advisory, failed, passed, warned
 
 PARTIAL = "refinement (partial — dynamic targets fall back to runtime check)"
 

@@ -11,14 +11,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple, cast
 
-from .ctl import Formula
-from .fairness import FairnessConstraint
-from .generic_replica_model import RUNS, log_results
-from .kripke import Kripke
-from .model_cache import ModelCache, anonymize_formula, shape
-from .model_checker import CtlChecker
-from .properties import MachineProperties, TemporalProperty
-from .replica_liveness_model import (
+from ..logic.ctl import Formula
+from ..logic.fairness import FairnessConstraint
+from ..logic.kripke import Kripke
+from ..logic.model_cache import ModelCache, anonymize_formula, shape
+from ..logic.model_checker import CtlChecker
+from ..logic.state_space import Trace, choices_of, walk
+from ..machines.properties import MachineProperties, TemporalProperty
+from ..machines.report_format import format_states
+from ..machines.state_graph import MachineGraph
+from ..replicas.generic_replica_model import RUNS, log_results
+from ..replicas.replica_liveness_model import (
     REPLICAS,
     Endless,
     always_converges,
@@ -27,10 +30,7 @@ from .replica_liveness_model import (
     product_of,
     unbounded_model,
 )
-from .replica_model import describe_action, transitions_taken
-from .report_format import format_states
-from .state_graph import MachineGraph
-from .state_space import Trace, choices_of, walk
+from ..replicas.replica_model import describe_action, transitions_taken
 from .temporal import constraints
 
 CONVERGE = "all replicas converge after calls and partitions stop"

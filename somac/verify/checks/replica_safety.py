@@ -12,17 +12,17 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, cast
 
-from .cluster_model import NODES, check_membership
-from .distribution import NOT_ENFORCED, Delivers, ScalePlan
-from .generic_replica_model import RUNS, log_results, merge_results
-from .machine_owner import MachineOwner
-from .model_cache import ModelCache, shape
-from .properties import MachineProperties, TemporalProperty
-from .refinement import callers
-from .replica_counterexamples import ReplicaCounterexample
-from .replica_instantiation import NamedSystem, replay_named
-from .replica_liveness import CONVERGE, check_liveness
-from .replica_model import (
+from ..logic.model_cache import ModelCache, shape
+from ..logic.state_space import SearchSummary, Trace, search, stopped_after, walk
+from ..machines.machine_owner import MachineOwner
+from ..machines.properties import MachineProperties, TemporalProperty
+from ..machines.state_graph import MachineGraph
+from ..machines.trace_steps import StepResolver
+from ..replicas.cluster_model import NODES, check_membership
+from ..replicas.generic_replica_model import RUNS, log_results, merge_results
+from ..replicas.replica_counterexamples import ReplicaCounterexample
+from ..replicas.replica_instantiation import NamedSystem, replay_named
+from ..replicas.replica_model import (
     Finding,
     HistoryObserver,
     LogSystem,
@@ -31,7 +31,7 @@ from .replica_model import (
     SafetyMonitor,
     transitions_taken,
 )
-from .report import (
+from ..results.report import (
     CheckResult,
     CheckSubject,
     PropertyVerdict,
@@ -41,9 +41,9 @@ from .report import (
     passed,
     warned,
 )
-from .state_graph import MachineGraph
-from .state_space import SearchSummary, Trace, search, stopped_after, walk
-from .trace_steps import StepResolver
+from .distribution import NOT_ENFORCED, Delivers, ScalePlan
+from .refinement import callers
+from .replica_liveness import CONVERGE, check_liveness
 
 LARGEST = 250  # Maximum states per machine. Handwritten machines have fewer than twenty.
 STATES_MAX = 300_000  # The budget for all searches of one machine (about two seconds).

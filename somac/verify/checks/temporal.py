@@ -6,21 +6,21 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from .ctl import UNARY, Formula, any_of
-from .fairness import FairnessConstraint
+from ...frontend.diagnostics import Diagnostic, Severity
+from ..logic.ctl import UNARY, Formula, any_of
+from ..logic.fairness import FairnessConstraint
+from ..logic.kripke import Kripke, members
+from ..logic.model_checker import CtlChecker, vacuous
+from ..logic.witness_paths import Trace, TraceFinder, format_trace
+from ..machines.handler_graph import EffectiveMachine
+from ..machines.machine_owner import MachineOwner
+from ..machines.properties import MachineProperties, StatePair, TemporalProperty
+from ..machines.report_format import format_states
+from ..machines.trace_steps import StepResolver, TraceStep
+from ..machines.unmodeled_transitions import RESTART, Interference
+from ..machines.waiting_states import LIVENESS, clients_remark, leaving_code, waiting_states
+from ..results.report import PropertyVerdict
 from .graph_checks import stuck_message
-from .handler_graph import EffectiveMachine
-from .kripke import Kripke, members
-from .machine_owner import MachineOwner
-from .model_checker import CtlChecker, vacuous
-from .properties import MachineProperties, StatePair, TemporalProperty
-from .report import PropertyVerdict
-from .report_format import format_states
-from .trace_steps import StepResolver, TraceStep
-from .unmodeled_transitions import RESTART, Interference
-from .waiting_states import LIVENESS, clients_remark, leaving_code, waiting_states
-from .witness_paths import Trace, TraceFinder, format_trace
 
 ON_ALL_PATHS = "all paths eventually satisfy the predicate"
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.program import Program
-from ..plan.termination import FOR, open_repetitions
-from ..resolve.bodies import handler_bodies
-from ..resolve.callgraph import call_graph
-from .report import CheckResult, CheckSubject, advisory, passed, warned
+from ...frontend import nodes as n
+from ...frontend.program import Program
+from ...plan.termination import FOR, open_repetitions
+from ...resolve.code.bodies import handler_bodies
+from ...resolve.code.callgraph import call_graph
+from ..results.report import CheckResult, CheckSubject, advisory, passed, warned
 
 UNSURE = "which may not terminate"
 

@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.program import Program, handlers_of
-from ..resolve.call_syntax import calls, literal_string
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.program import Program, handlers_of
+from ...resolve.code.call_syntax import calls, literal_string
 
 Values = frozenset[str]
 NOTHING: Mapping[str, Values] = MappingProxyType({})

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from .kripke import Kripke, members
+from ..logic.kripke import Kripke, members
 from .machine_owner import MachineOwner
 from .state_graph import MachineGraph
 from .trace_steps import edges_taken

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.program import LIVE_KINDS, Program, sections
-from ..resolve.bodies import Body, all_bodies, statement_bodies
-from ..resolve.effects import effects_of
-from ..resolve.name_resolution import resolve
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import LIVE_KINDS, Program, sections
+from ...resolve.code.bodies import Body, all_bodies, statement_bodies
+from ...resolve.code.effects import effects_of
+from ...resolve.code.name_resolution import resolve
 from .constant_propagation import ConstantPropagation
 from .reachable_code import Reachability
 from .state_graph import state_names

@@ -11,12 +11,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.source import Source, Span
-from ..frontend.spelling import nearest
-from ..manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, Manifest
-from .ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.base.spelling import nearest
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.source import Source, Span
+from ...manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, Manifest
+from ..logic.ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
 
 _TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 

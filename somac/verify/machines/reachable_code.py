@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..frontend import nodes as n
-from ..frontend.builtins import Effect
-from ..frontend.program import Program, handlers_of, sections
-from ..resolve.bodies import Body, handler_bodies
-from ..resolve.effects import effects_of
-from ..resolve.jobs import internal_handlers, job_targets
-from ..resolve.routes import is_server_hook
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program, handlers_of, sections
+from ...resolve.annotations.routes import is_server_hook
+from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import internal_handlers, job_targets
 
 
 class Reachability:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..frontend import nodes as n
+from ...frontend import nodes as n
 
 OTHER = "…"
 

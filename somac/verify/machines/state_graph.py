@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from ..frontend import nodes as n
-from .kripke import Kripke
+from ...frontend import nodes as n
+from ..logic.kripke import Kripke
 
 
 class Edge(NamedTuple):

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..resolve.call_syntax import literal_string
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...resolve.code.call_syntax import literal_string
 
 Known = dict[n.Node, frozenset[str]]
 Made = dict[n.Node, frozenset[int]]

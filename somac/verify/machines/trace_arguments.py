@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
-from ..frontend.lazy_dataclass import Frozen
-from ..resolve.call_syntax import literal_string
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.base.lazy_dataclass import Frozen
+from ...resolve.code.call_syntax import literal_string
 from .transition_calls import TransitionCall
 
 VALUES_MAX = 8  # Maximum number of values to try per parameter.

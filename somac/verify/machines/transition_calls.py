@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple, assert_never
 
-from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
-from ..frontend.program import Program
-from ..frontend.source import Span
-from ..resolve.bodies import Body
-from ..resolve.name_resolution import resolve
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.program import Program
+from ...frontend.source import Span
+from ...resolve.code.bodies import Body
+from ...resolve.code.name_resolution import resolve
 from . import report_format
 from .constant_propagation import NOTHING
 from .state_guards import StatusFacts

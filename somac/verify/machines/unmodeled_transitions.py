@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..check.state_machines.volatile_state_machines import volatile_machines
-from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.lazy_dataclass import Frozen
-from .fairness import FairnessConstraint
-from .kripke import Kripke
+from ...check.state_machines.volatile_state_machines import volatile_machines
+from ...frontend import nodes as n
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.diagnostics import Diagnostic, Severity
+from ..logic.fairness import FairnessConstraint
+from ..logic.kripke import Kripke
+from ..logic.model_checker import CtlChecker
 from .machine_owner import MachineOwner
-from .model_checker import CtlChecker
 from .properties import TemporalProperty
 from .waiting_states import LIVENESS
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from ..resolve.bodies import Body
+from ...resolve.code.bodies import Body
+from ..logic.kripke import members
 from .handler_graph import EffectiveMachine
-from .kripke import members
 from .properties import TemporalProperty
 from .trace_steps import edges_taken
 

@@ -29,9 +29,9 @@ from somart.core.protocols.cluster_phase import (
     still_behind,
 )
 
-from .ctl import parse
-from .path_queries import ProductGraph
-from .state_space import Trace, explore, unfold
+from ..logic.ctl import parse
+from ..logic.path_queries import ProductGraph
+from ..logic.state_space import Trace, explore, unfold
 
 NODES = (2, 3)
 FAULTS = ("cut", "crashes")

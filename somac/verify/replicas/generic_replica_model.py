@@ -15,8 +15,8 @@ from typing import Any
 
 from somart.core.protocols.conflict_resolution import tick
 
-from .kripke import Kripke
-from .model_cache import ModelCache
+from ..logic.kripke import Kripke
+from ..logic.model_cache import ModelCache
 from .replica_model import (
     CLOCKS,
     AcknowledgedWrite,

@@ -8,12 +8,12 @@ from typing import Any, Protocol
 
 from somart.core.protocols.conflict_resolution import tick
 
-from ..frontend.lazy_dataclass import Frozen
-from .machine_owner import MachineOwner
+from ...frontend.base.lazy_dataclass import Frozen
+from ..logic.state_space import Trace
+from ..machines.machine_owner import MachineOwner
+from ..machines.state_graph import MachineGraph
+from ..machines.trace_steps import StepResolver, TraceStep
 from .replica_model import CLOCKS, MergeSystem, Merging
-from .state_graph import MachineGraph
-from .state_space import Trace
-from .trace_steps import StepResolver, TraceStep
 
 DOWN = "(down)"  # The state shown for a crashed replica.
 

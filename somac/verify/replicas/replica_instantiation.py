@@ -14,10 +14,10 @@ from math import comb, prod
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from ..logic.kripke import members
+from ..logic.state_space import Trace
 from .generic_replica_model import FreeMergeSystem
-from .kripke import members
 from .replica_model import NO_CLIENT, Finding, HistoryObserver, MergeSystem, Merging
-from .state_space import Trace
 
 NAMINGS_MAX = 30_000
 """Maximum namings per machine (about 0.5 s). Handwritten machines have hundreds."""

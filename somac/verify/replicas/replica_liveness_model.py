@@ -25,11 +25,11 @@ from somart.core.protocols.conflict_resolution import (
     tick,
 )
 
-from .ctl import parse
-from .kripke import Kripke
-from .path_queries import ProductGraph
+from ..logic.ctl import parse
+from ..logic.kripke import Kripke
+from ..logic.path_queries import ProductGraph
+from ..logic.state_space import Trace, Unfolded, unfold
 from .replica_model import Action
-from .state_space import Trace, Unfolded, unfold
 
 REPLICAS = 2
 EVERYBODY = (1 << REPLICAS) - 1

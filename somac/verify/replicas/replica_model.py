@@ -30,7 +30,7 @@ from somart.core.protocols.conflict_resolution import (
     tick,
 )
 
-from .kripke import Kripke, members
+from ..logic.kripke import Kripke, members
 
 NOBODY = -1  # No replica is down, but one may still crash.
 CRASHED = -2  # The crash is over. CRASHED - r means that it was replica r.

@@ -10,12 +10,13 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from ..check.storage.shard_routing import ALL, ONE, SEVERAL
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.lazy_dataclass import Frozen
-from ..plan.verdicts import Growth
+from ...check.storage.shard_routing import ALL, ONE, SEVERAL
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...plan.verdicts import Growth
+from ..machines.properties import TemporalProperty
+from ..machines.waiting_states import NEEDS
 from .findings import Finding
-from .properties import TemporalProperty
 from .report import (
     CheckResult,
     CheckSubject,
@@ -26,7 +27,6 @@ from .report import (
     status_of,
     verdict_of,
 )
-from .waiting_states import NEEDS
 
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
 _SHORT = 3  # A shorter machine name is not used as a noun.

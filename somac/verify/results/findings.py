@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.source import Span
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.source import Span
 
 PROVED, TESTED, VIOLATED, INCONCLUSIVE = "proved", "tested", "violated", "inconclusive"
 ENFORCED = "enforced"

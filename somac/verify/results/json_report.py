@@ -11,8 +11,9 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.source import Span
+from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.source import Span
+from ..machines.trace_steps import TraceStep
 from .findings import PROVED, Finding
 from .report import (
     CheckResult,
@@ -23,7 +24,6 @@ from .report import (
     verdict_of,
 )
 from .text_report import PER_CELL, count_statuses
-from .trace_steps import TraceStep
 
 NOTHING = '{"state_machines":[], "temporal":[], "passed": true}\n'
 

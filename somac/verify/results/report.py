@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import TYPE_CHECKING, Any
 
-from ..frontend.diagnostics import Diagnostic
-from ..frontend.lazy_dataclass import Frozen
-from ..frontend.source import Span
-from ..plan.verdicts import Verdict
+from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.source import Span
+from ...plan.verdicts import Verdict
+from ..machines.trace_steps import TraceStep
 from .findings import INCONCLUSIVE, PROVED, SHORT_SEARCHES, TESTED, VIOLATED, Finding
-from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
-    from ..check.storage.shard_routing import Routing
-    from .handler_graph import EffectiveMachine
-    from .properties import TemporalProperty
-    from .replica_counterexamples import (
+    from ...check.storage.shard_routing import Routing
+    from ..machines.handler_graph import EffectiveMachine
+    from ..machines.properties import TemporalProperty
+    from ..replicas.replica_counterexamples import (
         ReplicaCounterexample,  # Imports the runtime, which most reports do not need.
     )
 

@@ -26,7 +26,7 @@ from ...core.jobs.transactions import commit
 from ...core.model.slot_properties import SlotRules
 from ...core.storage.interface import TRANSIENT, TableHandle
 from ...core.storage.rows import Key, TableEntry
-from ...core.txn.job_outbox import OUTBOX
+from ...core.txn.outbox.job_outbox import OUTBOX
 from ...core.txn.transaction import CURRENT, fetched
 from ...core.values import equal
 

@@ -27,7 +27,7 @@ from ...core.executor.schema_tables import OWN_SCHEMA
 from ...core.model.migration_spec import MIGRATIONS
 from ...core.schema.coexistence import between_versions
 from ...core.schema.model import KEY, Schema, decode_record, schema_of
-from ...core.txn.file_store import FILES
+from ...core.txn.slots.file_store import FILES
 from ..strong.raft_driver import KNOWN_TABLES
 
 if TYPE_CHECKING:

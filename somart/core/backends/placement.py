@@ -11,14 +11,14 @@ from ..model.migration_spec import MIGRATIONS, STAGING
 from ..model.policy_spec import IDENTITY
 from ..model.program_spec import ScaleSpec
 from ..model.workflow_spec import RUNTIME, is_generated
-from ..txn.entity_state_machine import SINCE, timed_states
-from ..txn.file_store import file_tables_of
 from ..txn.id_floors import ID_FLOOR
-from ..txn.job_outbox import ATTEMPTS, OUTBOX
-from ..txn.job_status import STATUSES
-from ..txn.progress_log import PROGRESS
+from ..txn.machines.entity_state_machine import SINCE, timed_states
+from ..txn.outbox.job_outbox import ATTEMPTS, OUTBOX
+from ..txn.outbox.job_status import STATUSES
+from ..txn.outbox.progress_log import PROGRESS
 from ..txn.rate_counters import RATE_COUNTERS, has_rate_limits
 from ..txn.sessions import REVOCATIONS, revokes_sessions
+from ..txn.slots.file_store import file_tables_of
 from .history.history_rows import HISTORY
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 STRONG = "strong"
 ANSWERS = "#answers"
-"""The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
+"""The strong table of responses saved for idempotent retries (`http/access/idempotency.py`)."""
 SCHEMA = "#schema"
 """The table of the stored schema (design/schemas.md)."""
 ADDED_FIELDS = "#fields"

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..model.program_spec import Prop
     from ..txn.cell import Cell
     from ..txn.program import ProgramSpec
-    from ..txn.slot_decl import SlotDecl
+    from ..txn.slots.slot_decl import SlotDecl
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"

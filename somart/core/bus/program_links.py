@@ -25,7 +25,7 @@ from ..protocols.wire.handshake import Hello
 from ..protocols.wire.messages import Handled, Message, Signal
 from ..protocols.wire.transport_security import BusSecurity
 from ..storage.interface import DURABLE, Conflict
-from ..txn.failure_reports import report_failure
+from ..txn.outcomes.failure_reports import report_failure
 from ..validation.dispatcher import Dispatcher, Principal
 from ..validation.handler_signature import ValidationError
 from ..validation.request_type import BUS

@@ -40,23 +40,24 @@ from ..storage.interface import (
     TransactionReader,
 )
 from ..storage.rows import Key
-from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
-from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
-from ..txn.file_store import FileStore, with_contents_async
 from ..txn.id_floors import IdFloor
-from ..txn.job_order import JobSequencer
-from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
-from ..txn.job_status import STATUSES
+from ..txn.machines.entity_state_machine import Machine
+from ..txn.outbox.job_order import JobSequencer
+from ..txn.outbox.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
+from ..txn.outbox.job_status import STATUSES
+from ..txn.outcomes.call_metrics import CallMetrics
+from ..txn.prefetch.read_ahead import rows_of
 from ..txn.program import ProgramSpec, per_spec
 from ..txn.rate_counters import declare_rate_counters, resets_rate_limits
-from ..txn.read_ahead import rows_of
 from ..txn.sessions import SessionRegistry
+from ..txn.slots.file_store import FileStore, with_contents_async
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
 from ..values.file_references import referenced_files
+from .audit.edit_log import EditLog
 from .concealment import outbox_rules
 from .continued_runs import ContinuedRuns
 from .deploy_link import DeployLink
@@ -70,7 +71,6 @@ from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
 from .schema_tables import declare_added_fields, declare_schema_tables
 from .straight_line import preferring_straight_line
-from .support.edit_log import EditLog
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, RunControl, TransactionLoop
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..errors import SomaError
 from ..txn.host import Host
-from ..txn.job_outbox import decode_job
+from ..txn.outbox.job_outbox import decode_job
 from ..txn.transaction import Transaction
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import CONCEALED
 from ..model.slot_properties import SlotRules, rules_of
-from ..txn.job_failures import LOST_ACCESS
+from ..txn.outbox.job_failures import LOST_ACCESS
 
 if TYPE_CHECKING:
     from ..storage.readers import TableHandle

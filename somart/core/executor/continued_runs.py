@@ -14,10 +14,10 @@ from ..model import workflow_spec as w
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
-from ..txn.job_outbox import decode_job, job_entry
-from ..txn.job_ranks import RANK, position_of
 from ..txn.loop_extension import LoopExtension, Stage
-from ..txn.slot import Slot
+from ..txn.outbox.job_outbox import decode_job, job_entry
+from ..txn.outbox.job_ranks import RANK, position_of
+from ..txn.slots.slot import Slot
 from ..txn.transaction import Transaction, fetched
 from ..values import Value
 from .transaction_loop import TransactionLoop

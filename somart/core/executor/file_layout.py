@@ -9,9 +9,9 @@ from ..base import limits
 from ..model.workflow_spec import RUNTIME
 from ..storage.interface import RunPlan, TableHandle
 from ..storage.rows import Key, TableEntry
-from ..txn.file_store import FileStore, new_file_id, with_contents_async
-from ..txn.job_outbox import OUTBOX
 from ..txn.loop_extension import Execution, LoopExtension, Stage
+from ..txn.outbox.job_outbox import OUTBOX
+from ..txn.slots.file_store import FileStore, new_file_id, with_contents_async
 from ..txn.transaction import Preempted, Transaction, waiting
 from ..values import Value
 from ..values.file_references import FileReference, file_values, replace_contents

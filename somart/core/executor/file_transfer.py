@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 from ..base import limits
 from ..context.call_context import CAUSE
 from ..errors import UNAVAILABLE, SomaError
-from ..txn.file_store import CHUNK_BYTES, FileStore, current_files, new_file_id
+from ..txn.slots.file_store import CHUNK_BYTES, FileStore, current_files, new_file_id
 from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.file_references import FileReference, size_of

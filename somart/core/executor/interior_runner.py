@@ -9,10 +9,10 @@ from typing import TextIO
 from ..context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..errors import no_handler
 from ..model.program_spec import RuntimeConnect, RuntimeEmit, RuntimeStart
-from ..txn.async_slot import SharedSlot
 from ..txn.cell import Cell, Handler
 from ..txn.program import ProgramSpec
-from ..txn.slot import Slot
+from ..txn.slots.async_slot import SharedSlot
+from ..txn.slots.slot import Slot
 from ..values import Value
 from ..values.file_references import described_text
 from .app import App

@@ -9,7 +9,7 @@ from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import SomaError, no_handler
 from ..migrations.job_conversions import STAMP
 from ..model.job_parameters import bind_arguments
-from ..txn.job_outbox import CALL, FAILURE, Job
+from ..txn.outbox.job_outbox import CALL, FAILURE, Job
 
 if TYPE_CHECKING:
     from ..model.program_spec import HandlerInfo

@@ -19,9 +19,9 @@ from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
 from ..txn.transaction import CURRENT
+from .audit.edit_log import Author
+from .audit.operator_writes import EditedHost, finish_operator_write
 from .awaited_jobs import missing_job_warnings
-from .support.edit_log import Author
-from .support.operator_writes import EditedHost, finish_operator_write
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell

@@ -17,7 +17,7 @@ from ..errors import SomaError, type_error
 from ..model.slot_properties import SlotRules
 from ..storage.interface import TableHandle
 from ..storage.rows import Key
-from ..txn.progress_log import (
+from ..txn.outbox.progress_log import (
     AUDIENCE,
     PROGRESS,
     Cursor,

@@ -10,7 +10,7 @@ from typing import Any
 from ..model.program_spec import STRAIGHT_METHOD, HandlerInfo
 from ..policies.rights import call_as
 from ..txn.cell import Cell
-from ..txn.snapshots import Snapshot
+from ..txn.slots.snapshots import Snapshot
 from ..txn.transaction import CURRENT
 from ..values import Value
 

@@ -30,11 +30,11 @@ from ..storage.interface import (
     Transactional,
     TransactionReader,
 )
-from ..txn.call_metrics import CallMetrics
-from ..txn.caught_failures import unless_failed
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
 from ..txn.loop_extension import Execution, LoopExtension, overridden
+from ..txn.outcomes.call_metrics import CallMetrics
+from ..txn.outcomes.caught_failures import unless_failed
 from ..txn.transaction import (
     CURRENT,
     NeedsTask,

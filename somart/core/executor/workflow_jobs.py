@@ -12,7 +12,7 @@ from ..model.retry_policy import FAILED
 from ..model.workflow_spec import StepSpec, WorkflowSpec, is_generated
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
-from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs
+from ..txn.outbox.job_outbox import CALL, Job, decode_job, failed_jobs
 from ..txn.transaction import CURRENT
 from ..values import Value, text
 from .job_binding import find_handler, is_outside

@@ -1,6 +1,13 @@
 """Serving a program over HTTP, server-sent events and WebSocket, with static files.
 
-The logic is sans-I/O: `request_parser` (bytes to requests, with limits), `routing` (request to
-handler and arguments), `response_builder` (value to response) and `message` (response to bytes).
-`server`, `connection`, `websocket` and `sse` do the I/O on trio, and `application` joins the two.
+Parsing, routing and the building of responses perform no I/O.
+
+Reading order, from the lowest layer up:
+
+1. `messages/`: requests and responses, to and from bytes.
+2. `auth/`: passwords, keys, sessions and signatures.
+3. `routes/`: from a request to a handler, and from its result to a response.
+4. `access/`: decides who may call, how often, and what a stream may show.
+5. `api_description/`: the OpenAPI document and its page.
+6. `servers/`: the application, and the servers that do its I/O on trio.
 """

@@ -5,7 +5,7 @@ A row's key begins with its kind:
 * `a`: an attempt, written before its work begins and deleted with its outcome.
 * `s`: one of the `at_once` slots of a concurrency key, which an attempt occupies.
 * `l`: the recent starts under a rate limit.
-* `o`: the last sequence number of a concurrency key (`txn/job_order.py`).
+* `o`: the last sequence number of a concurrency key (`txn/outbox/job_order.py`).
 * `r`: a runner, which is one process's registration and lease.
 * `p`: the retry state of a job whose own row must not be written, as its memory is merged.
 """
@@ -21,8 +21,15 @@ from ..storage.hints import hinted, read_changed
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
-from ..txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
-from ..txn.ledger_records import RATE, AttemptRecord, RunnerRecord, attempt_of, limit_row, runner_of
+from ..txn.outbox.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
+from ..txn.outbox.ledger_records import (
+    RATE,
+    AttemptRecord,
+    RunnerRecord,
+    attempt_of,
+    limit_row,
+    runner_of,
+)
 from ..txn.transaction import CURRENT
 from .outbox_feed import JobRef
 from .rate_window import RateWindow

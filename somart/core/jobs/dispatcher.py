@@ -17,8 +17,8 @@ from ..errors import SomaError
 from ..executor.operator_actions import NODE
 from ..model.workflow_spec import in_steps
 from ..storage.hints import Pacer, yield_to_requests
-from ..txn.job_outbox import ATTEMPT, WITHDRAWN
-from ..txn.ledger_records import AttemptRecord
+from ..txn.outbox.job_outbox import ATTEMPT, WITHDRAWN
+from ..txn.outbox.ledger_records import AttemptRecord
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .due_queue import JobQueue
 from .job_claims import Behind, Claim, ClaimRequest, claim_jobs
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..storage.interface import TableHandle
     from ..storage.rows import Key
-    from ..txn.job_outbox import Job
+    from ..txn.outbox.job_outbox import Job
 
 __all__ = ["JobDispatcher", "JobOwnership"]
 

@@ -16,7 +16,7 @@ from ..storage.fetching import gather
 from ..storage.hints import hinted
 from ..storage.interface import KeyRange
 from ..storage.rows import Key
-from ..txn.file_store import FileState, FileStore, chunk_key, files_in
+from ..txn.slots.file_store import FileState, FileStore, chunk_key, files_in
 from ..txn.transaction import CURRENT
 from .transactions import transact
 

@@ -21,7 +21,7 @@ from ..model.workflow_spec import WorkflowSpec, in_steps
 from ..storage.hints import hinted, pages, yield_to_requests
 from ..storage.index_ranges import select
 from ..storage.internal_queries import first_rows
-from ..txn.job_outbox import (
+from ..txn.outbox.job_outbox import (
     BY_DUE,
     CALL,
     CANCELLED,
@@ -32,8 +32,8 @@ from ..txn.job_outbox import (
     job_id_of,
     requeued_fields,
 )
-from ..txn.job_runs import JobRun
-from ..txn.job_status import record_end
+from ..txn.outbox.job_runs import JobRun
+from ..txn.outbox.job_status import record_end
 from ..txn.transaction import CURRENT, fetched, repeatable
 from ..values.file_references import described_text
 from .outbox_feed import JobRef

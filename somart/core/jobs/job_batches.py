@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from ..context.call_context import CAUSE
 from ..errors import FAILURES, SomaError, as_soma_error
 from ..storage.hints import yield_to_requests
-from ..txn.caught_failures import result_of
-from ..txn.job_runs import JobRun, Position
+from ..txn.outbox.job_runs import JobRun, Position
+from ..txn.outcomes.caught_failures import result_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from ..values.each_steps import Steps, continuations_of

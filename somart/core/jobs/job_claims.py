@@ -10,9 +10,9 @@ from ..base import limits
 from ..executor.job_binding import is_outside
 from ..storage.fetching import gather
 from ..storage.hints import hinted
-from ..txn.job_order import PositionReader
-from ..txn.job_ranks import POSITION
-from ..txn.ledger_records import AttemptRecord
+from ..txn.outbox.job_order import PositionReader
+from ..txn.outbox.job_ranks import POSITION
+from ..txn.outbox.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT, prefetch
 from .outbox_feed import JobRef
 from .transactions import commit
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..storage.interface import Reader, TableHandle
     from ..storage.rows import TableEntry
-    from ..txn.job_outbox import Job
+    from ..txn.outbox.job_outbox import Job
     from .due_queue import JobSchedule
     from .job_selection import OutboxSelection
 

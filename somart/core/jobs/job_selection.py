@@ -14,8 +14,8 @@ from ..executor.operator_actions import NODE, QUEUE
 from ..executor.workflow_jobs import pause_switch
 from ..storage.hints import hinted
 from ..storage.rows import TableEntry
-from ..txn.job_outbox import Job, decode_job, job_entry
-from ..txn.job_ranks import PER_MILLISECOND
+from ..txn.outbox.job_outbox import Job, decode_job, job_entry
+from ..txn.outbox.job_ranks import PER_MILLISECOND
 from ..txn.transaction import CURRENT
 from .attempt_ledger import AttemptLedger
 from .due_queue import JobSchedule

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from ..base import limits
 from ..storage.rows import Key
-from ..txn.job_ranks import MANY_KEYS, ONE_KEY, due_of, family_of, lane_of
+from ..txn.outbox.job_ranks import MANY_KEYS, ONE_KEY, due_of, family_of, lane_of
 
 
 @dataclass(slots=True)

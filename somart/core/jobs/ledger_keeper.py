@@ -8,7 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from ..base import limits
-from ..txn.ledger_records import AttemptRecord
+from ..txn.outbox.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT
 from .attempt_ledger import ACCEPTING, AttemptLedger
 from .runner_lease import RunnerLease, RunnerMonitor

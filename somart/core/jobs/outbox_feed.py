@@ -16,8 +16,8 @@ from ..storage.index_ranges import IndexUnusable, select
 from ..storage.interface import HintSource, TableHandle
 from ..storage.internal_queries import first_rows, indexed_rows
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.job_outbox import BY_RANK, Job
-from ..txn.job_ranks import RANK, family_end, family_of, lane_end, lane_of
+from ..txn.outbox.job_outbox import BY_RANK, Job
+from ..txn.outbox.job_ranks import RANK, family_end, family_of, lane_end, lane_of
 from .due_queue import JobQueue, JobSchedule
 from .job_window import JobWindow, Lane, Overflow
 

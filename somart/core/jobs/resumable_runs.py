@@ -28,7 +28,7 @@ from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT, KeyRange
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode
-from ..txn.caught_failures import result_of
+from ..txn.outcomes.caught_failures import result_of
 from ..txn.transaction import CURRENT, fetched
 from ..validation.violations import contains_violation
 from ..values import Value, Variant

@@ -15,8 +15,8 @@ from zlib import crc32
 
 from ..base import limits
 from ..executor.transaction_loop import lock_free
-from ..txn.job_outbox import ATTEMPT
-from ..txn.ledger_records import RunnerRecord
+from ..txn.outbox.job_outbox import ATTEMPT
+from ..txn.outbox.ledger_records import RunnerRecord
 from ..txn.transaction import prefetch
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .transactions import commit

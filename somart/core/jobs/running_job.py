@@ -28,9 +28,7 @@ from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
 from ..model.workflow_spec import is_generated
-from ..txn.call_metrics import is_rejection
-from ..txn.failure_reports import report_failure
-from ..txn.job_failures import (
+from ..txn.outbox.job_failures import (
     CANCELLED_ERROR,
     LOST_ACCESS,
     AccessLost,
@@ -39,9 +37,11 @@ from ..txn.job_failures import (
     declined_status,
     error_of,
 )
-from ..txn.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
-from ..txn.job_runs import JobRun
-from ..txn.job_status import record_end, status_row
+from ..txn.outbox.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
+from ..txn.outbox.job_runs import JobRun
+from ..txn.outbox.job_status import record_end, status_row
+from ..txn.outcomes.call_metrics import is_rejection
+from ..txn.outcomes.failure_reports import report_failure
 from ..txn.transaction import CURRENT, fetched, prefetch, repeatable
 from ..values import Value
 from ..values.string_format import excerpt
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from ..model.program_spec import HandlerInfo
     from ..storage.hints import Pacer
     from ..txn.cell import Cell, Handler
-    from ..txn.ledger_records import AttemptRecord
+    from ..txn.outbox.ledger_records import AttemptRecord
     from .job_claims import Claim
     from .job_selection import OutboxSelection
     from .outbox_feed import JobRef

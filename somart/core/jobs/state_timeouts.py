@@ -22,8 +22,8 @@ from ..storage.indexes import index_of
 from ..storage.interface import TableHandle
 from ..storage.internal_queries import first_rows
 from ..storage.rows import Key, TableEntry
-from ..txn.arrivals import BY_ARRIVAL, arrival_key, entity_of
-from ..txn.entity_state_machine import timeouts_of
+from ..txn.machines.arrivals import BY_ARRIVAL, arrival_key, entity_of
+from ..txn.machines.entity_state_machine import timeouts_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..model.program_spec import TimerInfo
     from ..txn.cell import Cell
-    from ..txn.entity_state_machine import Machine
+    from ..txn.machines.entity_state_machine import Machine
 
 OnError = Callable[[SomaError], None]
 Run = Callable[[str], Awaitable[None]]

@@ -10,7 +10,7 @@ from ..executor.schema_tables import is_shared
 from ..storage.hints import hinted, pages
 from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, TableEntry
-from ..txn.arrivals import arrival_key, backfill_key, entity_of
+from ..txn.machines.arrivals import arrival_key, backfill_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values.slot_keys import unescaped
 from .transactions import transact
@@ -18,7 +18,7 @@ from .transactions import transact
 if TYPE_CHECKING:
     from ..executor.app import App
     from ..txn.cell import Cell
-    from ..txn.entity_state_machine import Machine
+    from ..txn.machines.entity_state_machine import Machine
 
 
 class Backfill:

@@ -21,8 +21,8 @@ from ..model.error_location import Location, locate, trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
-from ..txn.caught_failures import result_of
-from ..txn.failure_reports import report_failure
+from ..txn.outcomes.caught_failures import result_of
+from ..txn.outcomes.failure_reports import report_failure
 from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps

@@ -18,8 +18,8 @@ from ..storage.interface import TRANSIENT, TransactionReader
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..txn.cell import BACKFILL_SLOTS
+from ..txn.slots.unique_fields import field_path
 from ..txn.transaction import CURRENT, drive, repeatable
-from ..txn.unique_fields import field_path
 from ..values import Value
 from ..values.slot_keys import escaped, unescaped
 from ..values.string_format import excerpt

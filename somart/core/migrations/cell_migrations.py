@@ -20,9 +20,9 @@ from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
 from ..txn.cell import Cell
-from ..txn.file_store import misplaced_file
 from ..txn.owner import SlotSpec
-from ..txn.slot import Slot
+from ..txn.slots.file_store import misplaced_file
+from ..txn.slots.slot import Slot
 from ..txn.transaction import Transaction
 from ..values import Value
 from .converter import Converter, Rows

@@ -13,9 +13,9 @@ from ..model.query import Columns
 from ..storage.fetching import fetch_all
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import Key
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
+from ..txn.slots.unique_fields import field_path, unique_values
 from ..txn.transaction import CURRENT, drive
-from ..txn.unique_fields import field_path, unique_values
 from ..values import Value, equal
 from ..values.file_references import described
 from ..values.json_codec import to_json

@@ -19,7 +19,7 @@ from ..model.stored_types import parse_type
 from ..storage.rows import Key
 from ..storage.value_codec import storable
 from ..txn.cell import Cell
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, Transaction, drive
 from ..validation.codecs import IS_CONVERTING
 from ..values import Value

@@ -18,9 +18,17 @@ from ..model.stored_types import parse_type
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.job_outbox import ATTEMPT, Job, decode_job, job_entry, job_id_of, job_key, ledger_key
-from ..txn.job_ranks import RANK, position_of
-from ..txn.job_status import status_row
+from ..txn.outbox.job_outbox import (
+    ATTEMPT,
+    Job,
+    decode_job,
+    job_entry,
+    job_id_of,
+    job_key,
+    ledger_key,
+)
+from ..txn.outbox.job_ranks import RANK, position_of
+from ..txn.outbox.job_status import status_row
 from ..txn.transaction import CURRENT
 from ..values import Value
 from .cell_migrations import CellMigrations, TablePass

@@ -19,9 +19,9 @@ from ..model.stored_types import parse_type
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.arrivals import arrival_key
-from ..txn.entity_state_machine import Machine, timed_states
-from ..txn.job_outbox import decode_job, job_id_of
+from ..txn.machines.arrivals import arrival_key
+from ..txn.machines.entity_state_machine import Machine, timed_states
+from ..txn.outbox.job_outbox import decode_job, job_id_of
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
 from ..values.file_references import described_text

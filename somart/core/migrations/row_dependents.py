@@ -13,8 +13,8 @@ from ..context.call_context import CallContext
 from ..model import workflow_spec as w
 from ..storage.entities import HistoryRecord
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.arrivals import arrival_key
-from ..txn.entity_state_machine import Machine
+from ..txn.machines.arrivals import arrival_key
+from ..txn.machines.entity_state_machine import Machine
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
 from ..values.slot_keys import unescaped

@@ -17,9 +17,9 @@ from ..model.migration_spec import ConversionSpec
 from ..model.retry_policy import DONE, FAILED
 from ..storage.fetching import gather
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.entity_state_machine import Machine
-from ..txn.job_outbox import WITHDRAWN, Job, decode_job, enqueue_job, job_entry, job_key
-from ..txn.job_ranks import RANK, position_of
+from ..txn.machines.entity_state_machine import Machine
+from ..txn.outbox.job_outbox import WITHDRAWN, Job, decode_job, enqueue_job, job_entry, job_key
+from ..txn.outbox.job_ranks import RANK, position_of
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
 from ..values.string_format import excerpt

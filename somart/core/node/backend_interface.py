@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 import trio
 
-from ..http.application import NodeStatusSource
+from ..http.servers.application import NodeStatusSource
 from ..protocols.wire.cluster_options import join_address
 from .shutdown_signals import ShutdownController
 from .startup_banner import display_host
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..http.access.idempotency import IdempotencyStore
     from ..http.auth.credentials import Credentials
-    from ..http.idempotency import IdempotencyStore
     from ..jobs.dispatcher import JobOwnership
     from ..jobs.timers import TimerGate
     from ..operations.access_log import ServerLog

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from .. import parts
 from ..context.external_effects import begin_effect, end_call
 from ..errors import SomaError
-from ..txn.file_store import with_contents
+from ..txn.slots.file_store import with_contents
 from ..txn.transaction import check_final
 from ..validation.declared_types import WITHIN
 from ..validation.mismatch import TypeMismatch

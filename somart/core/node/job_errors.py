@@ -10,8 +10,8 @@ from ..errors import SomaError
 from ..model.error_location import trace_lines
 from ..model.program_spec import SourceMap
 from ..model.workflow_spec import in_steps
-from ..txn.call_metrics import is_rejection
-from ..txn.job_outbox import decode_job, job_id_of
+from ..txn.outbox.job_outbox import decode_job, job_id_of
+from ..txn.outcomes.call_metrics import is_rejection
 from ..txn.transaction import CURRENT
 from ..values import Value
 from .doubles import StubbedFailure

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..base.system import IS_UNIX
 from ..executor.job_switch import JOBS
-from ..http.listener_drain import admit_new_connections
+from ..http.servers.listener_drain import admit_new_connections
 from .backend_interface import StartupError
 
 if TYPE_CHECKING:

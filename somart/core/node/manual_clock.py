@@ -13,10 +13,10 @@ from ..context.call_context import UNDER_TEST
 from ..context.job_context import ERROR_OBSERVER
 from ..errors import SomaError
 from ..executor.row_bounds import assert_row_bounds
-from ..http.idempotency import IdempotencyStore
+from ..http.access.idempotency import IdempotencyStore
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
-from ..std.clock import ClockOverride
+from ..std.times.clock import ClockOverride
 from .doubles import Doubles
 from .job_errors import JobErrors
 

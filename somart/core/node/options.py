@@ -14,7 +14,7 @@ from ..base import limits, system
 from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
 from ..executor.job_switch import ALL, ROLES, JobSwitch
-from ..http.limits import DEFAULT_LIMITS, ServeLimits
+from ..http.messages.limits import DEFAULT_LIMITS, ServeLimits
 from ..model.program_spec import ManifestSpec, ServeSpec
 from ..operations.log_format import FORMATS, TEXT
 from ..protocols.wire.cluster_options import (

@@ -17,7 +17,7 @@ from ..base.log_escaping import printable
 from ..base.metrics import COUNTER, GAUGE, MetricFamily, MetricSample
 from ..context import trace_context
 from ..context.trace_context import SpanRecorder, TraceContext, TraceSpan
-from ..txn.call_metrics import BOUNDS
+from ..txn.outcomes.call_metrics import BOUNDS
 
 if TYPE_CHECKING:
     from opentelemetry.trace import Span as SdkSpan

@@ -22,9 +22,9 @@ from ..base.system import allow_open_files, soft_limit
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
-from ..http.application import STARTING, SiteOptions, served_cell
 from ..http.auth.secrets import MissingSecret
-from ..http.server import HttpServer
+from ..http.servers.application import STARTING, SiteOptions, served_cell
+from ..http.servers.server import HttpServer
 from ..operations.access_log import LogFile, ServerLog
 from ..operations.metrics_server import MetricsServer
 from ..operations.site import Site, dashboard_warning
@@ -466,7 +466,7 @@ class ServerNode:
         """Start the WebSocket server, if any, and return a function to stop it."""
         if not listeners:
             return _noop_stop
-        from ..http.websocket import SocketServer
+        from ..http.servers.websocket import SocketServer
 
         server = SocketServer(site, self._options.limits)
         nursery.start_soon(server.serve, listeners)

@@ -10,14 +10,14 @@ from ..backends.sqlite.file_rewrite import rewrite_files, size_on_disk
 from ..base import limits
 from ..errors import SomaError
 from ..executor.transaction_loop import memory_only
-from ..http.idempotency import IdempotencyStore, purged_record
+from ..http.access.idempotency import IdempotencyStore, purged_record
 from ..jobs.file_collector import FileCollector
 from ..protocols.wire.messages import PURGE_STEPS, Command, Done
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
-from ..txn.file_store import FILES
-from ..txn.job_status import purged_status
-from ..txn.progress_log import purged_event
+from ..txn.outbox.job_status import purged_status
+from ..txn.outbox.progress_log import purged_event
+from ..txn.slots.file_store import FILES
 from ..txn.transaction import CURRENT, fetched
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from ..base.version import VERSION
 from ..executor.job_switch import ALL, WEB
 from ..model.workflow_spec import is_generated
 from ..operations.log_format import INFO, WARNING
-from ..txn.entity_state_machine import volatile_machines
+from ..txn.machines.entity_state_machine import volatile_machines
 from ..validation.dispatcher import Dispatcher
 
 if TYPE_CHECKING:

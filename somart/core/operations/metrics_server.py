@@ -13,10 +13,10 @@ from dataclasses import replace
 import trio
 
 from ..base.listeners import RetryingListener
-from ..http.message import Request, Response, encode
-from ..http.request_parser import RequestParser
-from ..http.response_builder import plain
-from ..http.routing import method_not_allowed
+from ..http.messages.message import Request, Response, encode
+from ..http.messages.request_parser import RequestParser
+from ..http.routes.response_builder import plain
+from ..http.routes.routing import method_not_allowed
 from .site import Site
 from .system_pages import HEALTH, METRICS, READY
 

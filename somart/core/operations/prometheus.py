@@ -1,7 +1,7 @@
 """A node's metrics in the Prometheus (0.0.4) and OpenMetrics text formats.
 
 The number of series is bounded by the program's handlers and states, because no label comes from a
-caller. The call counts come from `txn/call_metrics.py`.
+caller. The call counts come from `txn/outcomes/call_metrics.py`.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import system
 from ..base.metrics import COUNTER, GAUGE, HISTOGRAM, MetricFamily, MetricSample, counter_by
-from ..executor.admin.node_overview import (
+from ..http.messages.message import Response
+from ..model.retry_policy import DONE, FAILED
+from ..model.step_labels import handler_label
+from ..model.workflow_spec import is_generated
+from ..txn.outcomes.call_metrics import BOUNDS, HandlerMetrics, HandlerName
+from .status.node_overview import (
     count_dead_letters,
     count_jobs,
     machine_summaries,
     read_briefly,
 )
-from ..http.message import Response
-from ..model.retry_policy import DONE, FAILED
-from ..model.step_labels import handler_label
-from ..model.workflow_spec import is_generated
-from ..txn.call_metrics import BOUNDS, HandlerMetrics, HandlerName
 from .waiting_metrics import call_age_metrics, job_handlers, job_metrics, timer_metrics
 
 if TYPE_CHECKING:

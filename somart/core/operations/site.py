@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ..base.metrics import MetricFamily
-from ..http.application import NodeStatusSource, ProgramSite, SiteOptions
 from ..http.auth.credentials import needs_sessions
-from ..http.message import Request, Response
+from ..http.messages.message import Request, Response
+from ..http.servers.application import NodeStatusSource, ProgramSite, SiteOptions
 from ..txn.sessions import issues_credentials
 from .dashboard.routes import Dashboard
 from .prometheus import metrics, queue_metrics
@@ -15,7 +15,7 @@ from .system_pages import SystemPages
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..http.idempotency import IdempotencyStore
+    from ..http.access.idempotency import IdempotencyStore
     from ..txn.cell import Cell
     from .access_log import ServerLog
 

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 from ..base.metrics import MetricFamily
 from ..errors import without_database
-from ..executor.admin.error_stats import failing_work
-from ..http.disclosure import Disclosure
-from ..http.message import Request, Response
-from ..http.response_builder import not_ready, plain
+from ..http.messages.message import Request, Response
+from ..http.routes.disclosure import Disclosure
+from ..http.routes.response_builder import not_ready, plain
 from ..values.json_codec import to_json
 from .dashboard.routes import Dashboard
 from .dashboard.signed_commands import NO_BUS_HEADER
 from .prometheus import metrics_response
+from .status.error_stats import failing_work
 
 if TYPE_CHECKING:
     from ..executor.app import App

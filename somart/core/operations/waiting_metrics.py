@@ -7,17 +7,17 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from ..base.metrics import GAUGE, MetricFamily, MetricSample
-from ..executor.admin.waiting_work import (
+from ..executor.workflow_jobs import run_of
+from ..model.step_labels import handler_label
+from ..txn.outbox.job_outbox import decode_job, failed_jobs
+from ..txn.outcomes.call_metrics import HandlerName, to_wall
+from .status.waiting_work import (
     CALL_KINDS,
     DueJobs,
     blocking_calls,
     due_jobs_by_handler,
     running_calls,
 )
-from ..executor.workflow_jobs import run_of
-from ..model.step_labels import handler_label
-from ..txn.call_metrics import HandlerName, to_wall
-from ..txn.job_outbox import decode_job, failed_jobs
 
 if TYPE_CHECKING:
     from ..executor.app import App

@@ -27,7 +27,7 @@ from ..storage.fetching import gather
 from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import decode, encode, storable
 from ..txn.event_hub import EVERYONE, NOBODY, Event
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from .carried_rows import CarriedRows

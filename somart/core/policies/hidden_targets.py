@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..model.rule_spec import RuleSpec
 from ..storage.rows import TableEntry
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT
 from ..values import Value
 from .rights import current_caller, is_restricted, notes_of

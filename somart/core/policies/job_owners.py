@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from ..context.call_context import CallerIdentity, JobAudience
 from ..model.policy_spec import CALLER, PUBLIC, ROW, UNPROTECTED, AudienceSpec
-from ..txn.job_outbox import Job
+from ..txn.outbox.job_outbox import Job
 from ..txn.transaction import CURRENT
 from .claim_digests import ClaimDigests, are_alike
 from .denials import REJECTED, DenialLog

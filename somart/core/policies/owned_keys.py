@@ -15,8 +15,8 @@ from ..base.key_digest import key_digest
 from ..context.call_context import JobAudience
 from ..errors import invalid_value
 from ..storage.interface import KeyRange
-from ..txn.job_outbox import Job, job_id_of
-from ..txn.job_status import (
+from ..txn.outbox.job_outbox import Job, job_id_of
+from ..txn.outbox.job_status import (
     RUNNING,
     SCOPED,
     WAITING,

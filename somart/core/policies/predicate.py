@@ -20,7 +20,7 @@ from ..model.program_spec import STRAIGHT_METHOD
 from ..storage.fetching import gather
 from ..storage.rows import Item, Key
 from ..storage.value_codec import encode
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, Transaction, drive
 from ..validation.request_type import request_value
 from ..values import Value

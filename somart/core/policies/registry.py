@@ -14,9 +14,9 @@ from ..model.program_spec import HandlerInfo
 from ..model.rule_spec import FOREIGN_KEY
 from ..storage.fetching import gather
 from ..txn.cell import Cell, CellHost
-from ..txn.job_outbox import Job
 from ..txn.loop_extension import LoopExtension, Stage
-from ..txn.slot import Slot
+from ..txn.outbox.job_outbox import Job
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..values import Value
 from .claim_digests import ClaimDigests

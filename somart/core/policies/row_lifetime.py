@@ -11,8 +11,8 @@ from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import CellHost
-from ..txn.entity_state_machine import Machine
-from ..txn.slot import Slot
+from ..txn.machines.entity_state_machine import Machine
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT
 from ..values.slot_keys import unescaped
 from .rights import notes_of

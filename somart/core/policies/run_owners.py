@@ -8,7 +8,7 @@ from typing import NamedTuple, cast
 from ..context.call_context import CallerIdentity, JobAudience
 from ..model.policy_spec import PROTECTED, ROW, AudienceSpec
 from ..ops import refused
-from ..txn.entity_state_machine import Machine
+from ..txn.machines.entity_state_machine import Machine
 from ..txn.transaction import CURRENT
 from ..values import Value, text
 from .job_owners import JobOwners

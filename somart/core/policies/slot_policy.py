@@ -16,7 +16,7 @@ from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
 from ..txn.cell import Cell
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.string_format import excerpt

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from ..errors import invalid_value, type_error
 from ..model.row_fields import Extreme, fields_of, filled_cells, total
 from ..ops import add, div, mul
-from ..txn.prepared_queries import GroupTotal
+from ..txn.slots.prepared_queries import GroupTotal
 from ..txn.transaction import drive
 from ..values.argument_checks import field_argument, is_function, list_argument
 from ..values.number_coercion import number_or_none

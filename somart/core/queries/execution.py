@@ -31,9 +31,9 @@ from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import ALL
 from ..storage.narrowing import Substrings
 from ..txn import preempt
-from ..txn.prepared_queries import PreparedQuery, PreparedRoute
-from ..txn.range_selectors import Operands, Ranges
-from ..txn.slot import Slot
+from ..txn.slots.prepared_queries import PreparedQuery, PreparedRoute
+from ..txn.slots.range_selectors import Operands, Ranges
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value, Variant
 from .aggregates import StoredFold

@@ -22,9 +22,9 @@ from ..model.row_fields import cell
 from ..storage.cursor import Cursor
 from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.interface import ALL
-from ..txn.prepared_queries import PreparedQuery
-from ..txn.range_selectors import Operands
-from ..txn.slot import Slot
+from ..txn.slots.prepared_queries import PreparedQuery
+from ..txn.slots.range_selectors import Operands
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.string_format import text
 from ..values.value_types import Value

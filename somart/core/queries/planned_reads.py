@@ -12,9 +12,9 @@ from ..base import limits
 from ..errors import FAILURES
 from ..storage.cursor import Row
 from ..storage.index_ranges import IndexUnusable
-from ..txn.prepared_queries import PreparedQuery
-from ..txn.range_selectors import Ranges
-from ..txn.slot import Slot
+from ..txn.slots.prepared_queries import PreparedQuery
+from ..txn.slots.range_selectors import Ranges
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value
 from .streams import without_waiting

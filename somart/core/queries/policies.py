@@ -20,7 +20,7 @@ from ..policies.predicate import FAULTS
 from ..policies.rights import CHECKER, call_as, current_caller
 from ..storage.interface import ALL
 from ..txn.owner import RowGuard
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, drive
 from ..validation.request_type import request_value
 from ..values.value_types import Value, Variant

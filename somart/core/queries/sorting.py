@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 
 from ..errors import invalid_value, type_error
 from ..model.row_fields import FieldSort, cell
-from ..txn import batching
 from ..txn.preempt import paced
+from ..txn.prefetch import batching
 from ..txn.transaction import drive
 from ..values.argument_checks import is_descending, is_function, list_argument
 from ..values.compare import deciding_pair

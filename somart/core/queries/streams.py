@@ -7,8 +7,8 @@ from inspect import iscoroutinefunction
 
 from ..base import limits
 from ..ops import truthy
-from ..txn import batching
 from ..txn.preempt import paced
+from ..txn.prefetch import batching
 from ..txn.transaction import CURRENT, drive
 from ..values.value_types import Value
 

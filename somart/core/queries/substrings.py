@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ..model import query as q
 from ..storage.narrowing import Substring, Substrings
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..values.value_types import Value
 from .conditions import Condition, normal_form, resolved
 

@@ -1,6 +1,7 @@
 """Evaluates what a proof assumes about stored data: the types in rows, and inferred lemmas.
 
-`somac/prove/stored_facts.py` describes them. A lemma is a formula of the prover, as nested lists.
+`somac/prove/invariants/stored_facts.py` describes them. A lemma is a formula of the prover, as
+nested lists.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from ..base.build_certificate import CERTIFICATE
 from ..storage.interface import KeyRange
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
-from ..txn.job_outbox import decode_job
+from ..txn.outbox.job_outbox import decode_job
 from ..txn.program import ProgramSpec
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value, Variant

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple, Protocol
 from ..errors import SomaError
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
-from ..txn import batching
-from ..txn.slot import Slot
+from ..txn.prefetch import batching
+from ..txn.slots.slot import Slot
 from ..values import Lambda, Value
 from ..values.slot_keys import unescaped
 

@@ -16,8 +16,8 @@ from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.indexes import index_of, key_of
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
+from ..txn.slots.unique_fields import unique_values
 from ..txn.transaction import CURRENT
-from ..txn.unique_fields import unique_values
 from ..values import Value, equal, text
 from ..values.json_codec import looks_like_json
 from .constraint import Source

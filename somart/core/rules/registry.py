@@ -26,7 +26,7 @@ from ..txn.host import Host
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.owner import SlotSpec
 from ..txn.program import ProgramSpec, per_spec
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
 from ..txn.transaction import Transaction, drive
 from ..values.slot_keys import unescaped
 from .condition import Condition

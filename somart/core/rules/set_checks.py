@@ -22,9 +22,9 @@ from ..storage.index_keys import encode_value
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
-from ..txn.slot import Slot
+from ..txn.slots.slot import Slot
+from ..txn.slots.unique_fields import UniqueFields
 from ..txn.transaction import CURRENT, Transaction, TransactionHost, drive
-from ..txn.unique_fields import UniqueFields
 from ..values import Value
 from .condition import Condition
 from .constraint import Check, Source, Undecidable

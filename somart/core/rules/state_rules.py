@@ -9,7 +9,7 @@ from ..base import limits
 from ..model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
 from ..storage.interface import KeyRange
 from ..storage.rows import Key, TableEntry, TransitionEntry
-from ..txn.entity_state_machine import Machine
+from ..txn.machines.entity_state_machine import Machine
 from ..txn.transaction import CURRENT, fetched
 from ..values.slot_keys import unescaped
 from .constraint import Check, Source, for_all

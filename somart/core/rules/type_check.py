@@ -10,7 +10,7 @@ from ..model.job_parameters import bind_arguments
 from ..model.stored_types import TypeName
 from ..storage.interface import TRANSIENT
 from ..storage.rows import Key, TableEntry
-from ..txn.job_outbox import decode_job
+from ..txn.outbox.job_outbox import decode_job
 from ..txn.transaction import fetched
 from ..validation.codecs import Codecs
 from ..validation.violations import ConstraintViolation

@@ -9,8 +9,8 @@ from ..storage.index_keys import FAILED, encode_value
 from ..storage.index_ranges import IndexUnusable
 from ..storage.indexes import key_of
 from ..storage.rows import Item, Key, TableEntry
+from ..txn.slots.unique_fields import UniqueFields
 from ..txn.transaction import CURRENT, fetched
-from ..txn.unique_fields import UniqueFields
 from ..values import Value, equal
 from .constraint import Check, Source
 

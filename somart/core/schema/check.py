@@ -19,7 +19,7 @@ from ..model.workflow_spec import queue_at
 from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import TableEntry
-from ..txn.arrivals import backfill_key
+from ..txn.machines.arrivals import backfill_key
 from ..txn.program import ProgramSpec, per_spec
 from ..txn.transaction import CURRENT, fetched
 from .access import Access

@@ -21,7 +21,7 @@ from ..model.workflow_spec import (
     without_digest,
 )
 from ..storage.rows import Key
-from ..txn.job_outbox import ANSWER
+from ..txn.outbox.job_outbox import ANSWER
 from ..values import Value
 from .difference import CONTINUES, Difference
 from .model import Schema, Signature

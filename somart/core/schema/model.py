@@ -18,7 +18,7 @@ from ..model.migration_spec import ConversionSpec
 from ..model.slot_properties import lifetime_of, rules_of
 from ..model.stored_types import IN_VALUES, StoredTypes, without_constraints
 from ..model.workflow_spec import WorkflowSpec, in_steps, is_generated, step_at
-from ..txn.entity_state_machine import timed_states, timeouts_of
+from ..txn.machines.entity_state_machine import timed_states, timeouts_of
 from .access import Access, access_of
 
 if TYPE_CHECKING:

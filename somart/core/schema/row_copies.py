@@ -15,7 +15,7 @@ from ..model.job_parameters import bind_arguments
 from ..model.migration_spec import ConversionSpec
 from ..model.stored_types import RECORD_MARK, TypeName, parse_type
 from ..storage.rows import Key
-from ..txn.job_outbox import decode_job
+from ..txn.outbox.job_outbox import decode_job
 from ..values import Value, Variant
 from .difference import Difference
 from .type_changes import MISREADS, TypeChange, TypeChanges

@@ -18,7 +18,7 @@ from ..jobs.transactions import transact
 from ..migrations.start_guard import MigrationNeeded, StartGuard
 from ..model.error_location import trace_lines
 from ..model.migration_spec import StartHookFailed
-from ..txn.failure_reports import report_failure
+from ..txn.outcomes.failure_reports import report_failure
 from ..txn.program import served_cell
 from ..txn.transaction import Transaction, fetched
 from ..validation.handler_signature import start_hook

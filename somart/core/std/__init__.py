@@ -1,6 +1,17 @@
 """The standard library under its Soma names, such as `std.push(xs, a)`; only `with_` differs.
 
 Arguments are positional, and extra ones are ignored. See docs/reference/builtins.md.
+
+Reading order, from the lowest layer up:
+
+1. `numbers/`: numbers, bits and randomness.
+2. `texts/`: strings, markup, regular expressions and digests.
+3. `times/`: the clock, dates, and their formats.
+4. `containers/`: Lists and Maps, and the builtins that take a lambda.
+5. `csv/`: reads and writes CSV.
+6. `web/`: responses, forms, sessions and outgoing connections.
+7. `conversions`, `files` and `queries`: conversions, files, and pipelines over slots.
+8. `native/`: the builtins of `[native]` handlers.
 """
 
 # Every imported name is offered.
@@ -18,50 +29,11 @@ from ..queries.planned_reads import planned, planned_async
 from ..queries.sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
 from ..queries.text_search import search_operand
 from ..storage import index_expressions
-from ..txn.snapshots import Snapshot
+from ..txn.slots.snapshots import Snapshot
 from ..values.text_folding import collation_key
-from .authentication import check_password, hash_password, sign_in, sign_out
-from .bits import (
-    band,
-    bit_clr,
-    bit_len,
-    bit_next,
-    bit_set,
-    bit_test,
-    bnot,
-    bor,
-    bxor,
-    gcd,
-    pow_mod,
-    shl,
-    shr,
-    sqrt_int,
-)
-from .clock import format_date, now, now_ms, sleep, today
-from .computed_fields import field_name, measure_name
-from .connections import link, subscribe, ws_connect, ws_send
-from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
-from .conversions import print_ as print
-from .csv_format import from_csv, to_csv, typed_from_csv
-from .dates import (
-    add_days,
-    add_months,
-    add_time,
-    date_parts,
-    days_between,
-    time_between,
-    to_uuid,
-    utc_now,
-)
-from .dates import date_ as date
-from .dates import datetime_ as datetime
-from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
-from .digests import bytes_ as bytes
-from .environment import env
-from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
-from .forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
-from .higher_order import all_ as all
-from .higher_order import (
+from .containers.computed_fields import field_name, measure_name
+from .containers.higher_order import all_ as all
+from .containers.higher_order import (
     all_async,
     any_async,
     count,
@@ -74,11 +46,10 @@ from .higher_order import (
     reduce,
     reduce_async,
 )
-from .higher_order import any_ as any
-from .higher_order import filter_ as filter
-from .higher_order import map_ as map
-from .job_key import call_key
-from .lists import (
+from .containers.higher_order import any_ as any
+from .containers.higher_order import filter_ as filter
+from .containers.higher_order import map_ as map
+from .containers.lists import (
     append,
     bottom,
     distinct,
@@ -93,45 +64,13 @@ from .lists import (
     take,
     top,
 )
-from .lists import enumerate_ as enumerate
-from .lists import list_ as list
-from .lists import range_ as range
-from .lists import slice_ as slice
-from .lists import zip_ as zip
-from .maps import merge, with_, without
-from .markup import (
-    boolean_attribute,
-    in_address,
-    in_attribute,
-    in_path,
-    in_query,
-    in_style,
-    in_text,
-    markup,
-    optional_attribute,
-)
-from .numeric import abs_ as abs
-from .numeric import ceil, clamp, exp, floor, idiv, log, log10, round_places, sqrt
-from .numeric import max_ as max
-from .numeric import min_ as min
-from .numeric import pow_ as pow
-from .numeric import round_ as round
-from .numeric import sum_ as sum
-from .part_builtins import http_get, http_post, http_request
-from .queries import query, text_search, text_search_async
-from .randomness import random, uuid
-from .rate_limits import reset_rate_limit
-from .regular_expressions import (
-    regex_count,
-    regex_find,
-    regex_find_all,
-    regex_match,
-    regex_replace,
-    regex_split,
-    regex_test,
-)
-from .responses import html, redirect, redirect_without_fallback, response, sse
-from .row_queries import (
+from .containers.lists import enumerate_ as enumerate
+from .containers.lists import list_ as list
+from .containers.lists import range_ as range
+from .containers.lists import slice_ as slice
+from .containers.lists import zip_ as zip
+from .containers.maps import merge, with_, without
+from .containers.row_queries import (
     agg,
     avg_by,
     count_by,
@@ -147,6 +86,38 @@ from .row_queries import (
     sort_by,
     sum_by,
 )
+from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
+from .conversions import print_ as print
+from .csv.csv_format import from_csv, to_csv, typed_from_csv
+from .environment import env
+from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
+from .job_key import call_key
+from .numbers.bits import (
+    band,
+    bit_clr,
+    bit_len,
+    bit_next,
+    bit_set,
+    bit_test,
+    bnot,
+    bor,
+    bxor,
+    gcd,
+    pow_mod,
+    shl,
+    shr,
+    sqrt_int,
+)
+from .numbers.numeric import abs_ as abs
+from .numbers.numeric import ceil, clamp, exp, floor, idiv, log, log10, round_places, sqrt
+from .numbers.numeric import max_ as max
+from .numbers.numeric import min_ as min
+from .numbers.numeric import pow_ as pow
+from .numbers.numeric import round_ as round
+from .numbers.numeric import sum_ as sum
+from .numbers.randomness import random, uuid
+from .part_builtins import http_get, http_post, http_request
+from .queries import query, text_search, text_search_async
 from .row_streams import stream_csv, stream_jsonl
 from .streamed_files import (
     file_content,
@@ -159,7 +130,30 @@ from .streamed_files import (
     join_files,
     send_file,
 )
-from .strings import (
+from .templates import load_template, render, render_each
+from .texts.digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
+from .texts.digests import bytes_ as bytes
+from .texts.markup import (
+    boolean_attribute,
+    in_address,
+    in_attribute,
+    in_path,
+    in_query,
+    in_style,
+    in_text,
+    markup,
+    optional_attribute,
+)
+from .texts.regular_expressions import (
+    regex_count,
+    regex_find,
+    regex_find_all,
+    regex_match,
+    regex_replace,
+    regex_split,
+    regex_test,
+)
+from .texts.strings import (
     concat,
     contains,
     ends_with,
@@ -176,11 +170,24 @@ from .strings import (
     trim,
     uppercase,
 )
-from .strings import len_ as len
-from .templates import load_template, render, render_each
-from .text_format import format_number, normalize
-from .time_format import format_time, parse_time
-from .tokens import issue_token
+from .texts.strings import len_ as len
+from .texts.text_format import format_number, normalize
+from .texts.url_encoding import url_decode, url_encode
+from .texts.word_count import par_word_count, word_count
+from .times.clock import format_date, now, now_ms, sleep, today
+from .times.dates import (
+    add_days,
+    add_months,
+    add_time,
+    date_parts,
+    days_between,
+    time_between,
+    to_uuid,
+    utc_now,
+)
+from .times.dates import date_ as date
+from .times.dates import datetime_ as datetime
+from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
 from .unsupported import (
     approve,
@@ -215,8 +222,12 @@ from .unsupported import (
     var_historical,
     zeros,
 )
-from .url_encoding import url_decode, url_encode
-from .word_count import par_word_count, word_count
+from .web.authentication import check_password, hash_password, sign_in, sign_out
+from .web.connections import link, subscribe, ws_connect, ws_send
+from .web.forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
+from .web.rate_limits import reset_rate_limit
+from .web.responses import html, redirect, redirect_without_fallback, response, sse
+from .web.tokens import issue_token
 from .workflow_runs import hand_over
 
 # Aliases.

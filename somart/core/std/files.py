@@ -10,16 +10,16 @@ from pathlib import Path
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..context.external_effects import begin_effect
 from ..errors import type_error
-from ..txn.error_values import returned_error
+from ..txn.outcomes.error_values import returned_error
 from ..txn.transaction import check_final
 from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
-from .csv_format import csv_options
-from .csv_reader import BinaryData, decode_csv, read_rows
-from .csv_records import CSVError
-from .csv_typed_rows import read_typed_rows
-from .csv_writer import write_rows
+from .csv.csv_format import csv_options
+from .csv.csv_reader import BinaryData, decode_csv, read_rows
+from .csv.csv_records import CSVError
+from .csv.csv_typed_rows import read_typed_rows
+from .csv.csv_writer import write_rows
 
 Row = dict[str, Value]
 

@@ -33,14 +33,14 @@ from ..queries.policies import PolicyFilter
 from ..queries.sorting import Order, SortKey, applied
 from ..queries.streams import Items, Pause, Stream, without_waiting
 from ..queries.text_search import search_stages
-from ..txn.file_store import has_files
-from ..txn.slot import Slot
+from ..txn.slots.file_store import has_files
+from ..txn.slots.slot import Slot
 from ..txn.transaction import drive
 from ..values.argument_checks import is_descending, is_function, list_argument
 from ..values.number_coercion import as_int
 from ..values.value_types import Lambda, Value
-from . import lists, row_queries
-from .numeric import add_up
+from .containers import lists, row_queries
+from .numbers.numeric import add_up
 from .row_streams import streamed_response
 
 _FILTER, _TAKE, _FOLD = Step("filter"), Step("take"), Step("fold")

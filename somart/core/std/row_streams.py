@@ -14,7 +14,7 @@ from ..policies.sent_rows import SentRows
 from ..queries.streams import Items, Pause, Stream
 from ..storage.hints import checkpoint
 from ..storage.interface import DURABLE, NotFetched
-from ..txn.file_store import with_contents
+from ..txn.slots.file_store import with_contents
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.codecs import current_codecs
 from ..values.argument_checks import list_argument
@@ -22,7 +22,7 @@ from ..values.json_codec import json_bytes
 from ..values.response_marker import STATUS
 from ..values.row_source import Convert, RowSource
 from ..values.value_types import Lambda, Value
-from .csv_writer import write_rows
+from .csv.csv_writer import write_rows
 from .streamed_files import attachment
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]

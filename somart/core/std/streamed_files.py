@@ -8,14 +8,14 @@ from urllib.parse import quote
 from ..errors import invalid_value, type_error
 from ..executor.app import current_app
 from ..executor.file_transfer import joined_content
-from ..txn.file_store import current_files, loaded, loaded_async
+from ..txn.slots.file_store import current_files, loaded, loaded_async
 from ..txn.transaction import CURRENT, waiting
 from ..values.file_references import FileSource, content_of, is_file_value, reference_of, size_of
 from ..values.response_marker import STATUS
 from ..values.value_types import Lambda, Value
-from .digests import encoded_digest, sha256
-from .lists import slice_
-from .strings import len_
+from .containers.lists import slice_
+from .texts.digests import encoded_digest, sha256
+from .texts.strings import len_
 
 _MEDIA_TYPE = re.compile(r"[\w.+-]{1,100}/[\w.+-]{1,100}( ?;[ -~]{0,200})?", re.ASCII)
 _LONGEST_NAME = 255

@@ -10,7 +10,7 @@ from ..txn.transaction import fetched, repeatable
 from ..validation.claims import stated_request
 from ..values import Value, text
 from ..values.string_format import excerpt
-from .authentication import user_and_roles
+from .web.authentication import user_and_roles
 
 
 async def hand_over(

@@ -43,7 +43,14 @@ from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM, response_property
-from .caught_failures import (
+from .event_hub import Event
+from .id_floors import IdFloor
+from .machines.entity_state_machine import Machine, MachineDecl
+from .outbox.job_due_time import due_at
+from .outbox.job_outbox import Job, cancel, enqueue_job
+from .outbox.job_status import is_key_taken, status_of, take_key, unique_key
+from .outbox.run_host import RunHost
+from .outcomes.caught_failures import (
     caught,
     caught_in_test,
     error_of,
@@ -51,16 +58,9 @@ from .caught_failures import (
     passed_on,
     unless_failed,
 )
-from .entity_state_machine import Machine, MachineDecl
-from .event_hub import Event
-from .id_floors import IdFloor
-from .job_due_time import due_at
-from .job_outbox import Job, cancel, enqueue_job
-from .job_status import is_key_taken, status_of, take_key, unique_key
 from .owner import StorageHost
 from .policy_host import PolicyHost
-from .run_host import RunHost
-from .slot_decl import SlotDecl
+from .slots.slot_decl import SlotDecl
 from .transaction import CURRENT, Abandoned, Mark, TransactionHost, fetched
 
 BACKFILL_SLOTS: ContextVar[Mapping[str, Any]] = ContextVar("somart_backfill_slots")

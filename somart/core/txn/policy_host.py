@@ -6,7 +6,7 @@ from typing import Protocol
 
 from ..model.policy_spec import AudienceSpec
 from ..values import Value
-from .job_outbox import Job
+from .outbox.job_outbox import Job
 
 
 class PolicyHost(Protocol):

@@ -28,7 +28,7 @@ from ..model.stored_types import (
     without_constraints,
 )
 from ..model.wire_form import WireForm
-from .file_store import loaded
+from .slots.file_store import loaded
 from .stored_callers import StoredCallers
 
 if TYPE_CHECKING:

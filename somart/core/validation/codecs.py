@@ -18,7 +18,7 @@ from ..model.wire_form import WireForm
 from ..model.workflow_spec import is_generated
 from ..storage.default_codec import decode_default
 from ..storage.interface import TableHandle
-from ..txn.file_store import loaded
+from ..txn.slots.file_store import loaded
 from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.response_marker import as_data
@@ -35,7 +35,7 @@ from .tagged_unions import TaggedUnion
 from .violations import Tolerance, Violation, admitted, is_suspect, unchanged_from
 
 if TYPE_CHECKING:
-    from ..txn.slot import Slot
+    from ..txn.slots.slot import Slot
 
 IS_CONVERTING: ContextVar[bool] = ContextVar("somart_is_converting", default=False)
 """Whether a migration's function is running, whose input may violate any constraint."""

@@ -15,7 +15,7 @@ from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from ..model.stored_types import NO_OPTIONS, RECORD_MARK, WireOptions
-from ..txn.file_store import loaded
+from ..txn.slots.file_store import loaded
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
 from ..values.decimals import PATTERN, parse_decimal

@@ -1,4 +1,4 @@
-"""Builds the values of `Form<T>`, whose records `somac/frontend/form_records.py` declares.
+"""Builds the values of `Form<T>`, whose records the compiler's `form_records.py` declares.
 
 See design/typed-forms.md.
 """

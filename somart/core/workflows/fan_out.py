@@ -19,7 +19,7 @@ from ..base import limits
 from ..base.key_digest import key_digest
 from ..storage.fetching import gather
 from ..storage.value_codec import encode, storable
-from ..txn.job_outbox import WITHDRAWN, Job, decode_job
+from ..txn.outbox.job_outbox import WITHDRAWN, Job, decode_job
 from ..values import Value
 from ..values.file_references import described_text
 from .part_pages import Page, PageWriter, packed, values_in

@@ -12,8 +12,8 @@ from ..policies.rights import notes_of
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..txn.cell import Cell
-from ..txn.job_outbox import Job
 from ..txn.loop_extension import LoopExtension, Stage
+from ..txn.outbox.job_outbox import Job
 from ..txn.transaction import CURRENT, Transaction, fetched, repeatable
 from ..values import Value
 from ..values.file_references import described_text

@@ -8,10 +8,10 @@ from dataclasses import replace
 from ..model import workflow_spec as w
 from ..storage.interface import KeyRange
 from ..storage.rows import Item, Key
-from ..txn import job_outbox as outbox
 from ..txn.cell import Cell
-from ..txn.job_failures import LOST_ACCESS
-from ..txn.job_outbox import Job
+from ..txn.outbox import job_outbox as outbox
+from ..txn.outbox.job_failures import LOST_ACCESS
+from ..txn.outbox.job_outbox import Job
 from ..txn.transaction import CURRENT
 from ..values import Value
 from .run_table import RunRecord, uncounted

@@ -7,8 +7,8 @@ from dataclasses import replace
 from ..context.call_context import JobAudience
 from ..model import workflow_spec as w
 from ..storage.rows import TableEntry
-from ..txn.job_outbox import decode_job
-from ..txn.slot import Slot
+from ..txn.outbox.job_outbox import decode_job
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.slot_keys import escaped

@@ -23,13 +23,13 @@ from ..storage.fetching import gather
 from ..storage.interface import TRANSIENT, TableHandle
 from ..storage.rows import Item, Key
 from ..storage.value_codec import storable
-from ..txn.caught_failures import error_of
 from ..txn.cell import Cell
-from ..txn.failure_reports import report_failure
 from ..txn.host import Host
-from ..txn.job_failures import CANCELLED_ERROR, AccessLost, check_step_result
-from ..txn.job_outbox import Job, public_error
-from ..txn.slot import Slot
+from ..txn.outbox.job_failures import CANCELLED_ERROR, AccessLost, check_step_result
+from ..txn.outbox.job_outbox import Job, public_error
+from ..txn.outcomes.caught_failures import error_of
+from ..txn.outcomes.failure_reports import report_failure
+from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, drive
 from ..values import Value, text
 from ..values.string_format import excerpt

@@ -14,11 +14,11 @@ import trio
 from ...core.base.metrics import GAUGE, MetricFamily, MetricSample, counter_by
 from ...core.context.call_context import CallContext
 from ...core.executor.transaction_loop import Body, Withdrawn
-from ...core.http.message import Request, Response
+from ...core.http.messages.message import Request, Response
 from ...core.model.program_spec import STATES
 from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import SEGMENT_SHIFT
-from ..store.member import ForeignConflict
+from ..store.batches.member import ForeignConflict
 from ..store.receipts import RECEIPTS, Declined, Receipts
 from .contention import Affinity, Contention
 from .incoming import MOST_BYTES, ForwardedRequest
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from ...core.operations.site import Site
     from ...core.storage.interface import Conflict
     from ...core.values import Value
-    from ..store.commit_hints import CommitHints
+    from ..store.cached.commit_hints import CommitHints
     from .link import Link
     from .network import Peer
 

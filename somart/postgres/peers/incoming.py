@@ -12,8 +12,8 @@ from msgspec import msgpack
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.executor.call_queue import Permit
 from ...core.executor.transaction_loop import Body
-from ...core.http.message import Request, RequestRejected, Response
-from ...core.http.response_builder import reply
+from ...core.http.messages.message import Request, RequestRejected, Response
+from ...core.http.routes.response_builder import reply
 from ...core.operations.site import Site
 from ...core.txn.transaction import CURRENT
 from ...core.values import Value

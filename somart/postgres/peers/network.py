@@ -26,7 +26,7 @@ from ...core.protocols.wire.cluster_config import ClusterConfig
 from ...core.protocols.wire.cluster_options import join_address
 from ...core.protocols.wire.handshake import Hello
 from ...core.protocols.wire.transport_security import BusSecurity, is_loopback
-from ..store.leadership import Leadership
+from ..store.administration.leadership import Leadership
 from .link import Link
 from .messages import PROTOCOL, Contact
 

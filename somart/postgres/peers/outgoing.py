@@ -9,7 +9,7 @@ import trio
 from msgspec import msgpack
 
 from ...core.errors import UNKNOWN, SomaError
-from ...core.http.message import Request
+from ...core.http.messages.message import Request
 from ..store.receipts import Receipts
 from .link import NONCE_BYTES, Link
 from .messages import Call, Decline, PeerMessage, Ping, Reply

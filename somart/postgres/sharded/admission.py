@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ...core.storage.interface import Prefetching, RunPlan
-from ..store.catalog import PLACEMENT
-from ..store.local_writes import LocalBusy
-from ..store.reader import PostgresReader
+from ..store.administration.catalog import PLACEMENT
+from ..store.batches.local_writes import LocalBusy
+from ..store.reads.reader import PostgresReader
 from .layout import Names, in_order
 from .reader import ShardedReader
 

@@ -15,11 +15,11 @@ from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.node.database_url import FIRST, DatabaseUrl
 from ...core.storage.rows import Key
-from ..store.backup import DatabaseSnapshot, begin_snapshot
-from ..store.catalog import PLACEMENT
-from ..store.connection import Blocking, Pool, connect
-from ..store.locks import table_lock
-from ..store.restore import load_backup, restoring
+from ..store.administration.backup import DatabaseSnapshot, begin_snapshot
+from ..store.administration.catalog import PLACEMENT
+from ..store.administration.restore import load_backup, restoring
+from ..store.batches.locks import table_lock
+from ..store.connections.connection import Blocking, Pool, connect
 from .identity import (
     check_identity,
     first_placement,

@@ -13,11 +13,11 @@ from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.node.database_url import FIRST, DatabaseUrl
 from ...core.storage.rows import TableEntry
-from ..store.catalog import upgrade_schema
-from ..store.connection import Blocking, Pool, connect
-from ..store.member import Member, Outcome
-from ..store.snapshots import Snapshots
-from ..store.table import Write
+from ..store.administration.catalog import upgrade_schema
+from ..store.batches.member import Member, Outcome
+from ..store.connections.connection import Blocking, Pool, connect
+from ..store.layout.table import Write
+from ..store.reads.snapshots import Snapshots
 from .identity import (
     check_identity,
     locate,
@@ -32,7 +32,7 @@ from .two_phase import recover
 
 if TYPE_CHECKING:
     from ...core.txn.event_hub import EventHub
-    from ..store.node_state import NodeState
+    from ..store.batches.node_state import NodeState
 
 
 class Databases:

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.node.database_url import FIRST, DatabaseUrl
 from ...core.storage.value_codec import encode
-from ..store.catalog import (
+from ..store.administration.catalog import (
     DECISIONS,
     IDENTITY,
     PLACEMENT,
@@ -21,9 +21,9 @@ from ..store.catalog import (
     install_schema,
     read_placement_row,
 )
-from ..store.connection import Blocking, connect
-from ..store.meta import read_meta, write_meta
-from ..store.schema import COUNT
+from ..store.connections.connection import Blocking, connect
+from ..store.layout.meta import read_meta, write_meta
+from ..store.layout.schema import COUNT
 from .layout import Layout, Placement
 
 _CREATION_LOCK = 0x534E << 48 | 1

@@ -17,9 +17,9 @@ from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import segment_of
 from ...core.storage.interface import KeyRange
 from ...core.storage.rows import Key
-from ...core.txn.arrivals import entity_of
-from ...core.txn.entity_state_machine import SINCE
-from ...core.txn.job_outbox import ATTEMPTS, OUTBOX
+from ...core.txn.machines.arrivals import entity_of
+from ...core.txn.machines.entity_state_machine import SINCE
+from ...core.txn.outbox.job_outbox import ATTEMPTS, OUTBOX
 from ...core.values.slot_keys import unescaped
 from ...core.values.tuple_keys import first_component
 

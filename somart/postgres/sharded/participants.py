@@ -21,22 +21,30 @@ from ...core.errors import UNAVAILABLE, UNKNOWN, SomaError
 from ...core.model.slot_properties import SlotRules
 from ...core.storage.interface import Conflict
 from ...core.storage.rows import TableEntry
-from ..store.batch import Batch
-from ..store.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
-from ..store.committer import OUT_OF_MEMORY
-from ..store.connection import BEGIN, COMMIT, GUARD, Connection, DatabaseError, Pool, Statement
-from ..store.connection_limit import Use
+from ..store.administration.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
+from ..store.batches.batch import Batch
+from ..store.batches.locks import table_lock
+from ..store.batches.member import Member, Outcome
+from ..store.commits.committer import OUT_OF_MEMORY
+from ..store.connections.connection import (
+    BEGIN,
+    COMMIT,
+    GUARD,
+    Connection,
+    DatabaseError,
+    Pool,
+    Statement,
+)
+from ..store.connections.connection_limit import Use
+from ..store.connections.stalled_sessions import LOCK_TIMEOUT
 from ..store.database import Database
-from ..store.locks import table_lock
-from ..store.member import Member, Outcome
-from ..store.stalled_sessions import LOCK_TIMEOUT
-from ..store.table import PostgresTable, Write
+from ..store.layout.table import PostgresTable, Write
 from . import two_phase
 from .two_phase import TransactionId
 
 if TYPE_CHECKING:
     from ...core.node.database_url import DatabaseUrl
-    from ..store.node_state import NodeState
+    from ..store.batches.node_state import NodeState
 
 _ROLLBACK = Statement("rollback")
 _TIMEOUTS = """select set_config('lock_timeout', $1, true),

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from ...core.errors import SomaError
 from ...core.node.database_url import DatabaseUrl
-from ..store.connection import BEGIN, COMMIT, GUARD, Blocking, Statement
+from ..store.connections.connection import BEGIN, COMMIT, GUARD, Blocking, Statement
 from .participants import Shard
 
 _READ = Statement(

@@ -19,10 +19,10 @@ from ...core.storage.overlay import first_of_range
 from ...core.storage.rows import Item, Key, TableEntry
 from ...core.storage.table_writes import TableWrites
 from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
-from ..store.cached_read import CachedRead
-from ..store.ranges import PageRead
-from ..store.reader import NodeTable, PostgresPreview, PostgresReader
-from ..store.table import PostgresTable, RowId, in_table
+from ..store.cached.cached_read import CachedRead
+from ..store.cached.ranges import PageRead
+from ..store.layout.table import PostgresTable, RowId, in_table
+from ..store.reads.reader import NodeTable, PostgresPreview, PostgresReader
 from .layout import Names, in_order, key_of_range
 from .table import ShardedTable
 

@@ -26,12 +26,12 @@ from ...core.storage.indexes import index_of
 from ...core.storage.interface import Conflict
 from ...core.storage.rows import Key, TableEntry
 from ...core.txn.event_hub import EventHub
-from ..store.cache import version_of
-from ..store.connection import Blocking, connect
-from ..store.member import Member, Outcome
-from ..store.meta import read_meta
-from ..store.node_state import NodeState
-from ..store.table import PostgresTable, Write
+from ..store.batches.member import Member, Outcome
+from ..store.batches.node_state import NodeState
+from ..store.cached.cache import version_of
+from ..store.connections.connection import Blocking, connect
+from ..store.layout.meta import read_meta
+from ..store.layout.table import PostgresTable, Write
 from .databases import Databases
 from .identity import claim, identity_at, new_identity, require_prepared_transactions
 from .layout import Layout, Names, Placement, in_order

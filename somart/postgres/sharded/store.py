@@ -18,13 +18,13 @@ from ...core.model.slot_properties import SlotRules
 from ...core.node.database_url import DatabaseUrl
 from ...core.storage.interface import Commit, RunPlan
 from ...core.txn.event_hub import EventHub
-from ...core.txn.job_outbox import OUTBOX
+from ...core.txn.outbox.job_outbox import OUTBOX
 from ...core.txn.program import ProgramSpec
-from ..store.committer import Committer
-from ..store.connection import Blocking, Pool
+from ..store.commits.committer import Committer
+from ..store.connections.connection import Blocking, Pool
 from ..store.database import Database
+from ..store.layout.table import PostgresTable
 from ..store.store import DatabaseStore
-from ..store.table import PostgresTable
 from ..store.transactions import commit_with_events
 from .admission import ShardedAdmission
 from .databases import Databases

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..store.table import PostgresTable, RemoteTable
+from ..store.layout.table import PostgresTable, RemoteTable
 from .layout import job_mark
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from ...core.backends.placement import IN_FIRST, REFERENCE, SHARDED
 from ...core.base import limits
 from ...core.errors import SomaError
 from ...core.storage.interface import Conflict
-from ..store.member import Member, Outcome
-from ..store.ranges import AnyRowRead
+from ..store.batches.member import Member, Outcome
+from ..store.cached.ranges import AnyRowRead
 
 if TYPE_CHECKING:
     from .databases import Databases

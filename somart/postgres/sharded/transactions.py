@@ -8,11 +8,11 @@ from ...core.backends.sqlite.engine import LocalCommit
 from ...core.base import limits
 from ...core.errors import SomaError
 from ...core.storage.interface import Busy, Commit, Conflict
-from ..store.catalog import PLACEMENT
-from ..store.member import Member, Outcome
+from ..store.administration.catalog import PLACEMENT
+from ..store.batches.member import Member, Outcome
+from ..store.batches.size_limit import SizeMeter
+from ..store.layout.table import Write
 from ..store.receipts import add_receipt
-from ..store.size_limit import SizeMeter
-from ..store.table import Write
 from ..store.transactions import (
     add_node_effects,
     check_member,

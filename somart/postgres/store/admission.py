@@ -20,23 +20,23 @@ from ...core.base import limits
 from ...core.context.call_context import CAUSE, CallerIdentity
 from ...core.errors import SomaError
 from ...core.storage.interface import Busy, Conflict, Prefetching, RunPlan
-from .cache import RISK
-from .fetcher import Fetch
-from .local_writes import LocalBusy
-from .locks import turn_lock
-from .member import Member, Outcome, Overtaken, Rivalry
-from .reader import PostgresReader
-from .snapshots import Snapshot
-from .table import PostgresTable, RowId, in_table
-from .turns import Queued, Turn
+from .batches.local_writes import LocalBusy
+from .batches.locks import turn_lock
+from .batches.member import Member, Outcome, Overtaken, Rivalry
+from .batches.turns import Queued, Turn
+from .cached.cache import RISK
+from .layout.table import PostgresTable, RowId, in_table
+from .reads.fetcher import Fetch
+from .reads.reader import PostgresReader
+from .reads.snapshots import Snapshot
 
 if TYPE_CHECKING:
     from ...core.txn.host import Host
-    from .committer import Committer
-    from .connection import Pool
-    from .fetcher import Fetcher
-    from .node_state import NodeState
-    from .snapshots import Snapshots
+    from .batches.node_state import NodeState
+    from .commits.committer import Committer
+    from .connections.connection import Pool
+    from .reads.fetcher import Fetcher
+    from .reads.snapshots import Snapshots
     from .statements.handlers import Fetched, HandlerStatements
 
 _LOSSES_WITH_CACHE = 2

@@ -14,8 +14,7 @@ from ...core.base import limits
 from ...core.errors import SomaError
 from ...core.model.slot_properties import SlotRules
 from ...core.node.database_url import FIRST
-from .admission import Admission
-from .catalog import (
+from .administration.catalog import (
     LAYOUTS,
     RECEIPTS,
     has_key,
@@ -24,24 +23,25 @@ from .catalog import (
     register_tables,
     update_layouts,
 )
-from .committer import Committer
-from .connection import GUARD, Blocking, Pool, Statement, connect
-from .connection_limit import Use
-from .feed import Feed
-from .fetcher import Fetcher
-from .index_maintenance import IndexMaintenance
-from .maintenance import Maintenance
-from .node_state import DatabaseClock, NodeState
-from .snapshots import Snapshots
+from .administration.index_maintenance import IndexMaintenance
+from .administration.maintenance import Maintenance
+from .admission import Admission
+from .batches.node_state import DatabaseClock, NodeState
+from .commits.committer import Committer
+from .commits.feed import Feed
+from .connections.connection import GUARD, Blocking, Pool, Statement, connect
+from .connections.connection_limit import Use
+from .layout.table import PostgresTable
+from .reads.fetcher import Fetcher
+from .reads.snapshots import Snapshots
+from .sql_views.views import publish_program
 from .statements.handlers import HandlerStatements
-from .table import PostgresTable
-from .views import publish_program
 
 if TYPE_CHECKING:
     from ...core.node.database_url import DatabaseUrl
     from ...core.txn.event_hub import EventHub
     from ...core.txn.program import ProgramSpec
-    from .table import RowId
+    from .layout.table import RowId
 
 _RECEIPT_RULES = SlotRules(persistent=True, ttl=1, transient=True)
 """Any `ttl` has the table swept. Each row has its own expiry."""

@@ -29,8 +29,8 @@ from ...core.storage.interface import Catalog, HintSourceOf, NotFetched, Reader,
 from ...core.storage.overlay import Overlay
 from ...core.storage.rows import Key, Move, TableEntry
 from ...core.txn.transaction import fetched
-from .connection import BEGIN_SNAPSHOT, BY_INDEX, COMMIT, Pool, Rows, Statement
-from .table import PostgresTable
+from .connections.connection import BEGIN_SNAPSHOT, BY_INDEX, COMMIT, Pool, Rows, Statement
+from .layout.table import PostgresTable
 
 _FRESH_SECONDS = 1.0
 _REST_FACTOR = 20

@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING
 from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.storage.rows import TableEntry
-from .catalog import RECEIPTS as RECEIPTS
-from .member import Member, Outcome
-from .table import Write
-from .turns import Queued
+from .administration.catalog import RECEIPTS as RECEIPTS
+from .batches.member import Member, Outcome
+from .batches.turns import Queued
+from .layout.table import Write
 
 if TYPE_CHECKING:
     from .database import Database

@@ -35,18 +35,18 @@ from ...core.storage.rows import Key
 from ...core.txn.event_hub import Event, EventHub
 from ...core.txn.program import ProgramSpec
 from ...core.txn.transaction import CURRENT
-from .catalog import STORED_ROWS, install_schema, is_sharded
-from .committer import Committer
-from .connection import Pool, connect
+from .administration.catalog import STORED_ROWS, install_schema, is_sharded
+from .batches.event_order import encode_event
+from .batches.member import Member, Outcome
+from .batches.node_state import NodeState
+from .batches.size_limit import SAMPLED_ROWS
+from .commits.committer import Committer
+from .connections.connection import Pool, connect
 from .database import Database
 from .entities import PostgresEntities
-from .event_order import encode_event
-from .ids import IdCounter
-from .member import Member, Outcome
-from .node_state import NodeState
-from .reader import NodeTable, PostgresReader
-from .size_limit import SAMPLED_ROWS
-from .table import NEW_RECORDS, PostgresTable, RemoteTable
+from .layout.ids import IdCounter
+from .layout.table import NEW_RECORDS, PostgresTable, RemoteTable
+from .reads.reader import NodeTable, PostgresReader
 from .transactions import Transactions, commit_with_events
 
 if TYPE_CHECKING:
@@ -263,7 +263,7 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 
     def bulk_loader(self) -> BulkLoader:
         """Return this store's part of a bulk load."""
-        from .bulk_loader import PostgresLoader
+        from .administration.bulk_loader import PostgresLoader
 
         return PostgresLoader(self, self.pool)
 

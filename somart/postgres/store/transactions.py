@@ -14,21 +14,21 @@ from ...core.storage.interface import Busy, Commit, Conflict
 from ...core.storage.rows import Key, TableEntry
 from ...core.storage.table_writes import TableWrites
 from ...core.values.numbers import I64_MAX
-from .cache import version_of
-from .cached_read import CachedRead
-from .event_order import encode_event
-from .fetcher import Fetch
-from .ids import Claim, IdCounter
-from .member import Member, Outcome, Overtaken
-from .reader import NodeTable, PostgresReader
+from .batches.event_order import encode_event
+from .batches.member import Member, Outcome, Overtaken
+from .batches.size_limit import SizeMeter
+from .cached.cache import version_of
+from .cached.cached_read import CachedRead
+from .layout.ids import Claim, IdCounter
+from .layout.table import NEW_RECORDS, PostgresTable, RemoteTable, Write
+from .reads.fetcher import Fetch
+from .reads.reader import NodeTable, PostgresReader
 from .receipts import add_receipt
-from .size_limit import SizeMeter
 from .statements.reader import StatementReader
-from .table import NEW_RECORDS, PostgresTable, RemoteTable, Write
 
 if TYPE_CHECKING:
+    from .batches.node_state import NodeState
     from .database import Database
-    from .node_state import NodeState
 
 T = TypeVar("T")
 S = TypeVar("S", bound=RemoteTable)

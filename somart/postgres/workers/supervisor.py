@@ -20,7 +20,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
-from ...core.http.listener_drain import block_new_connections
+from ...core.http.servers.listener_drain import block_new_connections
 from ...core.node.backend_interface import StartupError, advertised_address
 from ...core.node.listeners import BACKLOG, listen, listen_for_metrics, websocket_port
 from ...core.node.options import MAX_PORT

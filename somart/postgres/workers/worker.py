@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import trio
 
-from ...core.http.batch_listener import BATCH
+from ...core.http.servers.batch_listener import BATCH
 from ...core.node.backend_interface import PortKind, SupervisedWorker
 from ...core.operations.site import Site
 from .channel import ACCEPTING, FAILED, HTTP, METRICS, RETIRING, WEBSOCKET, next_streams

@@ -12,9 +12,14 @@ import trio
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import CONFLICT, DEPOSED, NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
-from somart.core.http.application import SiteOptions
-from somart.core.http.idempotency import MAX_RESPONSE_BYTES, NEAR, RETENTION_MS, IdempotencyStore
-from somart.core.http.message import Request, Response
+from somart.core.http.access.idempotency import (
+    MAX_RESPONSE_BYTES,
+    NEAR,
+    RETENTION_MS,
+    IdempotencyStore,
+)
+from somart.core.http.messages.message import Request, Response
+from somart.core.http.servers.application import SiteOptions
 from somart.core.model.slot_properties import SlotRules
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 from somart.core.base.dashboard_token import dashboard_token
 from tests.backends.cluster.processes import Cluster, build, until

@@ -10,7 +10,7 @@ from somart import SomaError, handler
 from somart.cluster.raft.keepalive import KEEPALIVE_ROWS
 from somart.core.base import limits
 from somart.core.errors import TOO_LARGE
-from somart.core.http.response_builder import error_reply
+from somart.core.http.routes.response_builder import error_reply
 from somart.core.protocols.wire.raft_messages import Heartbeat
 from somart.core.values import Value
 from tests.backends.cluster_unit.cluster_cells import Node

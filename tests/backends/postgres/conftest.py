@@ -11,14 +11,14 @@ from somart.core.base import limits
 @pytest.fixture
 def statements(monkeypatch):
     """Counts by database the statements that are not a node's periodic work."""
-    from somart.postgres.store.connection import Connection
+    from somart.postgres.store.connections.connection import Connection
 
     async def idle(*_):
         await trio.sleep_forever()
 
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
     for work in (
-        "somart.postgres.store.maintenance.Maintenance.run",
+        "somart.postgres.store.administration.maintenance.Maintenance.run",
         "somart.postgres.sharded.databases.Databases._recover_forever",
     ):
         monkeypatch.setattr(work, idle)

@@ -8,7 +8,7 @@ import pytest
 
 from somart import App, SomaError
 from somart.core.base import limits
-from somart.postgres.store.fetcher import Fetcher
+from somart.postgres.store.reads.fetcher import Fetcher
 from tests.backends.postgres.sharded_nodes import compiled, node, run, sql
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]

@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from somart import SomaError
-from somart.postgres.store.batch import Batch
-from somart.postgres.store.committer import Committer
+from somart.postgres.store.batches.batch import Batch
+from somart.postgres.store.commits.committer import Committer
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.backends.postgres.postgres_setups import pgbouncer
 from tests.backends.postgres.test_postgres_store import counted, node, run, sql, together, until
@@ -68,7 +68,7 @@ def test_prepared_statements_store_what_the_procedure_stores(shard_urls, monkeyp
         async with shop_node(shard_urls[0]) as shop:
             await change_at_random(shop, 1)
         assert not procedure_calls
-        monkeypatch.setattr("somart.postgres.store.commit_lane.is_plain", lambda *_: False)
+        monkeypatch.setattr("somart.postgres.store.commits.commit_lane.is_plain", lambda *_: False)
         async with shop_node(shard_urls[1]) as shop:
             await change_at_random(shop, 1)
         assert procedure_calls
@@ -133,8 +133,8 @@ def is_waiting(url):
 
 
 def test_only_conflicting_commits_wait_for_a_large_one(database_url, monkeypatch):
-    monkeypatch.setattr("somart.postgres.store.committer._LOCK_SECONDS", 100)
-    monkeypatch.setattr("somart.postgres.store.committer._BATCH_LOCK_SECONDS", 100)
+    monkeypatch.setattr("somart.postgres.store.commits.committer._LOCK_SECONDS", 100)
+    monkeypatch.setattr("somart.postgres.store.commits.committer._BATCH_LOCK_SECONDS", 100)
     monkeypatch.setattr("somart.core.base.limits.POSTGRES_ROWS_PER_SECOND", 10)
     doubled = []
 
@@ -200,7 +200,7 @@ def test_commits_with_small_ranges_go_through_the_quick_lane(database_url, monke
 
 
 def test_a_lock_timeout_fails_only_the_call_that_needs_the_lock(database_url, monkeypatch):
-    monkeypatch.setattr("somart.postgres.store.committer._LOCK_SECONDS", 1)
+    monkeypatch.setattr("somart.postgres.store.commits.committer._LOCK_SECONDS", 1)
 
     async def blocked(shop):
         with pytest.raises(SomaError, match="lock timeout"):

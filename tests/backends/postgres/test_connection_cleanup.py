@@ -10,8 +10,8 @@ import trio
 from somart import SomaError
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.sharded import databases
-from somart.postgres.store import connection
-from somart.postgres.store.connection import Pool, Statement
+from somart.postgres.store.connections import connection
+from somart.postgres.store.connections.connection import Pool, Statement
 from tests.backends.postgres.sharded_nodes import node, resharding, run
 
 pytestmark = pytest.mark.slow

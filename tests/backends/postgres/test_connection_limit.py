@@ -9,8 +9,8 @@ import trio
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import CONNECTIONS_VARIABLE, DatabaseUrl
-from somart.postgres.store.connection import Connection, Pool, Statement
-from somart.postgres.store.connection_limit import Use
+from somart.postgres.store.connections.connection import Connection, Pool, Statement
+from somart.postgres.store.connections.connection_limit import Use
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import node, run, sql, traffic, until
 from tests.support.postgres import USER, PostgresServer

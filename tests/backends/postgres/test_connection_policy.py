@@ -5,9 +5,9 @@ import pytest
 import trio
 
 from somart.core.node.database_url import DatabaseUrl
-from somart.postgres.store.catalog import install_schema
-from somart.postgres.store.connection import DatabaseError, Pool, Statement, connect
-from somart.postgres.store.leadership import Leadership
+from somart.postgres.store.administration.catalog import install_schema
+from somart.postgres.store.administration.leadership import Leadership
+from somart.postgres.store.connections.connection import DatabaseError, Pool, Statement, connect
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.postgres import PostgresServer, wait_until
 

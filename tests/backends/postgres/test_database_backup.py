@@ -18,7 +18,7 @@ from somac.cli import run_command
 from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
-from somart.postgres.store.conversion import StoredRow, due_row, served_row
+from somart.postgres.store.administration.conversion import StoredRow, due_row, served_row
 from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
 from tests.support.paths import TESTS
 from tests.support.postgres import PASSWORD

@@ -12,7 +12,7 @@ from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.lifespan import storage_of
 from somart.postgres.sharded.backup import database_snapshot
-from somart.postgres.store.connection import connect
+from somart.postgres.store.connections.connection import connect
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import (
     BANK,

@@ -10,7 +10,7 @@ import pytest
 
 from somart import SomaError
 from somart.core.node.database_url import VARIABLE, DatabaseUrl
-from somart.postgres.store.connection import connect
+from somart.postgres.store.connections.connection import connect
 from tests.backends.cluster.processes import Cluster, Node, build
 from tests.backends.postgres.database_faults import MANIFEST, start_nodes
 from tests.backends.postgres.faulty_proxy import (

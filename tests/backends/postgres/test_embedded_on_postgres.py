@@ -7,11 +7,11 @@ from functools import partial
 
 import pytest
 
-from somac.cli.compile_cache import load_compiled
+from somac.cli.pipeline.compile_cache import load_compiled
 from somart import SomaError
 from somart.asgi import AsgiApp
 from somart.core.base import limits
-from somart.core.executor.admin.node_overview import machine_summaries
+from somart.core.operations.status.node_overview import machine_summaries
 from somart.core.txn.transaction import fetched
 from somart.embedded import open_app
 from tests.backends.postgres.node_processes import STOREFRONT

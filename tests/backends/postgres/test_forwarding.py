@@ -21,8 +21,8 @@ from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.bus.channel import Channel, LinkError, dial
 from somart.core.executor.call_queue import Permit
-from somart.core.http.application import SiteOptions
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.application import SiteOptions
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.options import peer_address_of
 from somart.core.operations.access_log import ServerLog

@@ -9,9 +9,9 @@ from trio.testing import wait_all_tasks_blocked
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.context.call_context import Identity
-from somart.postgres.store.connection import Connection, Execute, Prepare, Statement
-from somart.postgres.store.connection_limit import Use
-from somart.postgres.store.lanes import Timings
+from somart.postgres.store.connections.connection import Connection, Execute, Prepare, Statement
+from somart.postgres.store.connections.connection_limit import Use
+from somart.postgres.store.connections.lanes import Timings
 from somart.postgres.store.statements import expressions
 from somart.postgres.store.statements.sender import Sender
 from somart.postgres.store.statements.tables import FetchedRows

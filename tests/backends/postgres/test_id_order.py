@@ -11,8 +11,8 @@ import pytest
 
 from somart import SomaError
 from somart.core.base import limits
-from somart.postgres.store.connection import Connection
-from somart.postgres.store.ids import Draw, IdCounter
+from somart.postgres.store.connections.connection import Connection
+from somart.postgres.store.layout.ids import Draw, IdCounter
 from tests.backends.postgres import sharded_nodes
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.test_postgres_store import SCALE, node, run, sql, together
@@ -47,7 +47,7 @@ class Clock:
 
 @pytest.fixture
 def clock(monkeypatch):
-    monkeypatch.setattr("somart.postgres.store.ids.monotonic", clock := Clock())
+    monkeypatch.setattr("somart.postgres.store.layout.ids.monotonic", clock := Clock())
     return clock
 
 

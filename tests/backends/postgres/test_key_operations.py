@@ -7,7 +7,7 @@ import trio
 
 from somart.core.context.call_context import Identity
 from somart.core.txn import transaction
-from somart.postgres.store.fetcher import Fetcher
+from somart.postgres.store.reads.fetcher import Fetcher
 from tests.backends.postgres.sharded_nodes import node, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]

@@ -4,9 +4,9 @@ import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
 from somart.core.node.database_url import DatabaseUrl
-from somart.postgres.store.connection import CANCELED, DatabaseError
-from somart.postgres.store.connection_limit import ConnectionLimit, Use
-from somart.postgres.store.lanes import Lanes, Timings
+from somart.postgres.store.connections.connection import CANCELED, DatabaseError
+from somart.postgres.store.connections.connection_limit import ConnectionLimit, Use
+from somart.postgres.store.connections.lanes import Lanes, Timings
 
 URL = DatabaseUrl("postgresql://localhost/shop")
 

@@ -7,9 +7,9 @@ import trio
 
 from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
-from somart.postgres.store.catalog import install_schema
-from somart.postgres.store.connection import Pool, connect
-from somart.postgres.store.leadership import Leadership
+from somart.postgres.store.administration.catalog import install_schema
+from somart.postgres.store.administration.leadership import Leadership
+from somart.postgres.store.connections.connection import Pool, connect
 
 
 class Cluster:

@@ -9,7 +9,8 @@ from itertools import pairwise
 
 import pytest
 
-from somac.cli import run_command, serve_reload
+from somac.cli import run_command
+from somac.cli.run_commands import serve_reload
 from tests.backends.postgres.node_processes import STOREFRONT, NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, PostgresServer, url_of, wait_until

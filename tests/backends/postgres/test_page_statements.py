@@ -8,11 +8,11 @@ from functools import partial
 import httpx
 import pytest
 
-from somac.cli.compile_cache import load_compiled
+from somac.cli.pipeline.compile_cache import load_compiled
 from somart.core.base import limits
 from somart.core.txn.sessions import REVOCATIONS
-from somart.postgres.store.connection import Connection, Execute
-from somart.postgres.store.reader import PostgresReader
+from somart.postgres.store.connections.connection import Connection, Execute
+from somart.postgres.store.reads.reader import PostgresReader
 from somart.postgres.store.statements.sender import Sender
 from tests.support.paths import ROOT
 from tests.support.ports import free_port

@@ -12,9 +12,9 @@ from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.interface import ALL, Conflict, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
-from somart.postgres.store.fetcher import Fetcher
-from somart.postgres.store.index_maintenance import IndexMaintenance
-from somart.postgres.store.reader import PostgresReader
+from somart.postgres.store.administration.index_maintenance import IndexMaintenance
+from somart.postgres.store.reads.fetcher import Fetcher
+from somart.postgres.store.reads.reader import PostgresReader
 from tests.backends.postgres.test_postgres_store import QUERIES, ROWS, counted, node, run, sql
 
 pytestmark = pytest.mark.slow

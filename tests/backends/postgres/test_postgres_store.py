@@ -17,10 +17,10 @@ from somart import App, SomaError
 from somart.core.base import limits
 from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
-from somart.postgres.store import index_maintenance
-from somart.postgres.store.committer import Committer
-from somart.postgres.store.connection import Connection, DatabaseError
-from somart.postgres.store.reader import PostgresReader
+from somart.postgres.store.administration import index_maintenance
+from somart.postgres.store.commits.committer import Committer
+from somart.postgres.store.connections.connection import Connection, DatabaseError
+from somart.postgres.store.reads.reader import PostgresReader
 from somart.postgres.store.statements.reader import StatementReader
 from somart.postgres.store.statements.tables import FetchedRows
 from somart.postgres.store.store import PostgresStore

@@ -13,12 +13,13 @@ import trio.testing
 from somart import App, SomaError
 from somart.core.base import limits
 from somart.core.executor.transaction_loop import memory_only
-from somart.core.http.idempotency import IdempotencyStore, RequestIdentity
-from somart.postgres.store import range_cache, reader
-from somart.postgres.store.cached_read import CachedRead
-from somart.postgres.store.committer import Committer
-from somart.postgres.store.connection import COMMIT, Connection, Statement
-from somart.postgres.store.fetcher import Fetcher
+from somart.core.http.access.idempotency import IdempotencyStore, RequestIdentity
+from somart.postgres.store.cached import range_cache
+from somart.postgres.store.cached.cached_read import CachedRead
+from somart.postgres.store.commits.committer import Committer
+from somart.postgres.store.connections.connection import COMMIT, Connection, Statement
+from somart.postgres.store.reads import reader
+from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.store import PostgresStore
 from tests.backends.postgres.sharded_nodes import Node, compiled, node, run, sql
 from tests.backends.postgres.test_postgres_store import counted, together
@@ -259,7 +260,7 @@ LOCKED = [  # a call, another node's call, and whether that has to wait
 
 
 def test_ranges_lock_what_they_touch(database_url, monkeypatch):
-    monkeypatch.setattr("somart.postgres.store.committer._LOCK_SECONDS", 0.02)
+    monkeypatch.setattr("somart.postgres.store.commits.committer._LOCK_SECONDS", 0.02)
 
     async def test():
         async with node([database_url], SINGLE) as one, node([database_url], SINGLE) as other:
@@ -276,7 +277,7 @@ def test_ranges_lock_what_they_touch(database_url, monkeypatch):
 
 
 def test_writers_that_lock_no_prefixes_wait_for_readers_of_ranges(database_url, monkeypatch):
-    monkeypatch.setattr("somart.postgres.store.committer._LOCK_SECONDS", 0.02)
+    monkeypatch.setattr("somart.postgres.store.commits.committer._LOCK_SECONDS", 0.02)
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
     manual_write = "set lock_timeout = 20; update soma.rows set version = 7 where key = 'k'"
     unindexed = SINGLE.replace(", unique(email)", "")
@@ -333,8 +334,10 @@ def unreliable(rng, receiver):
 def test_random_calls_are_serializable_whatever_the_hints_say(setup, monkeypatch, seed):
     rng, bound = Random(seed), 12_000 if seed % 2 else 1 << 20
     monkeypatch.setattr(limits, "POSTGRES_CACHED_PAGE_ROWS", 6 if seed % 2 else 1000)
-    monkeypatch.setattr("somart.postgres.store.cache._WEIGHT", 0)  # it never gives up the cache
-    monkeypatch.setattr("somart.postgres.store.cache._RANGE_SHARE", (1 << 24) // bound)
+    monkeypatch.setattr(
+        "somart.postgres.store.cached.cache._WEIGHT", 0
+    )  # it never gives up the cache
+    monkeypatch.setattr("somart.postgres.store.cached.cache._RANGE_SHARE", (1 << 24) // bound)
 
     def step(one):
         change = rng.choice(["put", "put", "update", "drop", "flip", "join"])

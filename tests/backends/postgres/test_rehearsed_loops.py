@@ -12,10 +12,11 @@ from somart import SomaError
 from somart.core.base import limits
 from somart.core.context.call_context import Identity
 from somart.core.executor.transaction_loop import TransactionLoop
-from somart.core.std import randomness
-from somart.core.txn import preempt, rehearsal
+from somart.core.std.numbers import randomness
+from somart.core.txn import preempt
+from somart.core.txn.prefetch import rehearsal
 from somart.core.txn.transaction import Transaction
-from somart.postgres.store.reader import PostgresPreview
+from somart.postgres.store.reads.reader import PostgresPreview
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.backends.postgres.writing_loops import depot, random_loop
 

@@ -11,7 +11,7 @@ from somart import SomaError
 from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN
 from somart.core.jobs.dispatcher import JobDispatcher
-from somart.postgres.store.connection import Connection, DatabaseError
+from somart.postgres.store.connections.connection import Connection, DatabaseError
 from tests.backends.postgres.sharded_nodes import eventually, node, prepared, resharding, run, until
 from tests.support.postgres import PostgresServer
 

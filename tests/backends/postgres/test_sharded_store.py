@@ -12,7 +12,7 @@ from somac.cli import run_command
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
-from somart.postgres.store.locks import table_lock
+from somart.postgres.store.batches.locks import table_lock
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import (
     BANK,

@@ -18,7 +18,7 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.values import Variant
 from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
-from somart.postgres.store import view_definitions, views
+from somart.postgres.store.sql_views import view_definitions, views
 from somart.postgres.store.store import PostgresStore
 from tests.support.postgres import PASSWORD, USER, database_name, url_of, wait_until
 

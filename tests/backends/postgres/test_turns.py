@@ -27,7 +27,7 @@ QUEUES = """
 @pytest.mark.slow
 def test_a_turn_holds_up_only_the_writers_of_its_rows(database_url, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_TURN_SECONDS", 60)
-    monkeypatch.setattr("somart.postgres.store.turns._LOCK", WITHOUT_TIMEOUTS)
+    monkeypatch.setattr("somart.postgres.store.batches.turns._LOCK", WITHOUT_TIMEOUTS)
     finished = []
 
     async def add(caller, key):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from somart import App, ProgramSpec
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.operator_actions import manual_transition
+from somart.core.operations.status.node_overview import state_of
 from tests.backends.stores.engine_hosts import Calls, Host, run
 
 QUICK, HELPED = "abcde", "fghij"

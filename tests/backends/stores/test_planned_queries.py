@@ -17,7 +17,7 @@ from somart.core.base import limits
 from somart.core.model.plan_text import shape_text
 from somart.core.model.query_plan import Plan
 from somart.core.storage.index_ranges import IndexUnusable
-from somart.core.txn.slot_queries import SlotQueries
+from somart.core.txn.slots.slot_queries import SlotQueries
 from somart.core.txn.transaction import CURRENT, Transaction
 from tests.backends.stores.engine_hosts import run, standalone
 from tests.backends.stores.test_store_conformance import BACKENDS, host_of

@@ -13,8 +13,8 @@ from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import UNKNOWN
-from somart.core.http.progress_follower import ProgressFollower
-from somart.core.txn.progress_log import Source, stream_id
+from somart.core.http.servers.progress_follower import ProgressFollower
+from somart.core.txn.outbox.progress_log import Source, stream_id
 from tests.backends.etcd.etcd_apps import program
 from tests.backends.stores.engine_hosts import run, standalone
 

@@ -8,7 +8,7 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
-from somart.postgres.store.reader import PostgresReader
+from somart.postgres.store.reads.reader import PostgresReader
 from tests.backends.stores.engine_hosts import on_postgres, run
 
 SOURCE = """cell Shop {

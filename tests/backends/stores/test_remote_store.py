@@ -15,8 +15,8 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
-from somart.core.executor.admin.entity_view import describe_entity
-from somart.core.executor.admin.node_overview import state_of
+from somart.core.operations.status.entity_view import describe_entity
+from somart.core.operations.status.node_overview import state_of
 from somart.core.txn.transaction import fetched
 from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.system.simulation.remote_database import RemoteDatabase

@@ -23,7 +23,7 @@ from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
 from somart.core.storage.rows import TableEntry
-from somart.core.txn.slot import Slot
+from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from tests.backends.etcd.etcd_apps import until
 from tests.backends.stores.engine_hosts import (

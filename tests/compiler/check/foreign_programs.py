@@ -10,7 +10,7 @@ from typing import NamedTuple
 from somac.autofix import apply_edits, token_fixes
 from somac.check import check
 from somac.frontend.diagnostics import Diagnostic, Severity
-from somac.frontend.foreign_syntax import hints
+from somac.frontend.syntax.foreign_syntax import hints
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError

@@ -7,8 +7,8 @@ import pytest
 
 from somac.check.names.argument_counts import METHODS
 from somac.codegen.lowering.cell_operations import ARGUMENT_COUNTS as CONTEXT_CALLS
-from somac.frontend.builtins import BUILTINS, Effect, std_name
-from somac.frontend.slot_operations import OPERATIONS
+from somac.frontend.catalogue.builtins import BUILTINS, Effect, std_name
+from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somart import std
 from somart.core.errors import SomaError
 from somart.core.ops import method

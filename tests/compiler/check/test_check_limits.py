@@ -7,7 +7,7 @@ import pstats
 from pathlib import Path
 
 from somac.check import check
-from somac.frontend import limits
+from somac.frontend.base import limits
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.check import check
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.catalogue.builtins import BUILTINS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST

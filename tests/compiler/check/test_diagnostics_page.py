@@ -7,7 +7,7 @@ import re
 import pytest
 
 from somac.check.codes import CODES, PAGE
-from somac.frontend import limits
+from somac.frontend.base import limits
 from somac.load import load_text
 
 LIMITS = {

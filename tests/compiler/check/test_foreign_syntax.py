@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.foreign_syntax import Hint, code_only, hints
+from somac.frontend.syntax.foreign_syntax import Hint, code_only, hints
 from somac.load import load_text
 from somart.core.base.editions import LATEST
 from tests.compiler.check.foreign_programs import (

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.data.findings import MigrationFinding
 from somac.data.migration_check import compare
 from somart.core.bus.program_fingerprint import difference, digests_of

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.check import check
-from somac.frontend.printer import params_text
+from somac.frontend.syntax.printer import params_text
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST

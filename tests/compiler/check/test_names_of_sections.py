@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somac.frontend.lexer import SECTION_WORDS
+from somac.frontend.syntax.lexer import SECTION_WORDS
 from tests.compiler.check.checked_programs import app_of, errors
 
 

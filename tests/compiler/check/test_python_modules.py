@@ -9,7 +9,7 @@ import pytest
 from somac.check import check
 from somac.load import load
 from somac.manifest import Manifest
-from somac.resolve.python_modules import own_files
+from somac.resolve.code.python_modules import own_files
 
 
 def found(folder: Path, target: str, params: str = "a: Int, b: Int") -> list[str]:

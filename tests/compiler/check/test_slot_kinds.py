@@ -4,7 +4,7 @@ import pytest
 
 from somac.check import check
 from somac.codegen import generate, load_in_memory
-from somac.frontend.slot_operations import OPERATIONS
+from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine

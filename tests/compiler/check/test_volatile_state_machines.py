@@ -10,7 +10,7 @@ from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
-from somart.core.txn.entity_state_machine import volatile_machines as forgotten_at_run_time
+from somart.core.txn.machines.entity_state_machine import volatile_machines as forgotten_at_run_time
 from tests.compiler.check.checked_programs import findings
 
 MACHINE = "state m { initial: a a -> b }"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli.commands import invoke
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 
 JOBS = """memory { done: List<String> [persistent] }
     on pay(id: String) { later mail(id) [unique id, in 1s]  later ship(id) [unique id, in 2s] }

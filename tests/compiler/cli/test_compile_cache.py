@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import compile_pipeline
-from somac.cli.compile_cache import CompiledProgram, load_compiled
+from somac.cli.pipeline import compile_pipeline
+from somac.cli.pipeline.compile_cache import CompiledProgram, load_compiled
 
 PROGRAM = """use lib::rates
 cell Shop {
@@ -169,7 +169,7 @@ def test_standalone_restart_imports_neither_compiler_nor_cluster() -> None:
     served()
     command = [sys.executable, "-c", STARTING]
     loaded = subprocess.run(command, capture_output=True, text=True, timeout=60).stdout.split()
-    assert "somart.core.http.application" in loaded
+    assert "somart.core.http.servers.application" in loaded
     heavy = {
         "somac.frontend",
         "somac.codegen",

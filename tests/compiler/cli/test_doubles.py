@@ -8,7 +8,7 @@ import pytest
 
 from somac.cli.commands import invoke
 from somac.cli.trace_replay import walk
-from somac.frontend.builtins import Effect, builtins_with
+from somac.frontend.catalogue.builtins import Effect, builtins_with
 from somart.core.node.doubles import CONNECTIONS
 
 pytestmark = pytest.mark.slow

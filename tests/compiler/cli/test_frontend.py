@@ -8,9 +8,9 @@ import httpx
 import pytest
 
 from somac.manifest import parse_manifest
-from somart.core.http.cors import CorsPolicy, PreflightLog
-from somart.core.http.frontend import has_hashed_name
-from somart.core.http.message import Request
+from somart.core.http.messages.cors import CorsPolicy, PreflightLog
+from somart.core.http.messages.message import Request
+from somart.core.http.routes.frontend import has_hashed_name
 from tests.compiler.cli.servers import Server
 from tests.support.browser import NEEDED, opened_browser
 

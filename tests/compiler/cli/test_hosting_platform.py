@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from somart.core.http.trusted_proxies import TrustedProxies
+from somart.core.http.messages.trusted_proxies import TrustedProxies
 from somart.core.node.options import make_parser, options_of
 from tests.compiler.cli.servers import Server, python_module
 from tests.support.ports import free_port

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.codegen.package import format_module
-from somac.codegen.source_map import remap_lines
+from somac.codegen.python.source_map import remap_lines
 
 
 def test_a_wrapped_line_keeps_its_source_location() -> None:

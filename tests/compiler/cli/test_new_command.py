@@ -12,8 +12,8 @@ import pytest
 
 from somac.check import check
 from somac.cli import run_command
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-from somac.cli.new import init_project, new_project, starters
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.source_commands.new import init_project, new_project, starters
 from somac.deploy import deployment_spec
 from somac.verify import verify
 from somart.cell_tests.runner import run_tests

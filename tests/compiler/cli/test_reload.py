@@ -7,9 +7,10 @@ from unittest.mock import Mock, patch
 import pytest
 
 from somac.check import passes
-from somac.cli import compile_pipeline, run_command
-from somac.cli.file_watcher import FileWatcher
-from somac.cli.serve_reload import Reloader
+from somac.cli import run_command
+from somac.cli.base.file_watcher import FileWatcher
+from somac.cli.pipeline import compile_pipeline
+from somac.cli.run_commands.serve_reload import Reloader
 from somac.load import load
 
 SHOP = "cell Shop { on price() { 1 } }\n"
@@ -36,7 +37,7 @@ class InProcessServer:
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", os.path.join(os.devnull, "unwritable"))
-    monkeypatch.setattr("somac.cli.file_watcher.POLL_SECONDS", 0)
+    monkeypatch.setattr("somac.cli.base.file_watcher.POLL_SECONDS", 0)
     Path("lib").mkdir()
     Path("lib/shop.cell").write_text(SHOP)
     Path("app.cell").write_text("use lib")

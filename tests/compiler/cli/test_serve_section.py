@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
 from somart.core.model.program_spec import ManifestSpec, ServeSpec

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.file_watcher import FileWatcher
+from somac.cli.base.file_watcher import FileWatcher
 from somac.load import load
 from somac.lsp.code_actions import CannotRename, rename_everywhere
 from somac.lsp.documents import analyze_document

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from somac.cli.base.process_setup import CliUsageError
+from somac.cli.base.source_discovery import program_path, split_words, stored_program
 from somac.cli.help_groups import SECTIONS
-from somac.cli.process_setup import CliUsageError
-from somac.cli.source_discovery import program_path, split_words, stored_program
 
 MAIN = 'cell Main { on greet(name: String) { "Hello {name}" } on run() { 42 } }'
 

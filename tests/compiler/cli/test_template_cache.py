@@ -2,7 +2,7 @@
 
 import pytest
 
-from somac.cli.result_cache import TemplateCache
+from somac.cli.pipeline.result_cache import TemplateCache
 
 
 @pytest.fixture

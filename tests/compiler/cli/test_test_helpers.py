@@ -6,9 +6,9 @@ from xml.etree import ElementTree
 import pytest
 
 from somac.check import check
-from somac.cli import run
-from somac.cli.build import build_package
-from somac.cli.run import CellTestOptions
+from somac.cli.build_commands.build import build_package
+from somac.cli.run_commands import run
+from somac.cli.run_commands.run import CellTestOptions
 from somac.formatter import format_text
 from somac.load import load
 from somac.lsp.indexer import build_symbol_index

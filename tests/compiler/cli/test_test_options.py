@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from somac.cli import run
-from somac.cli.run import CellTestOptions
+from somac.cli.run_commands import run
+from somac.cli.run_commands.run import CellTestOptions
 
 PROGRAM = """cell Main {
     on twice(n: Int) { n * 2 }

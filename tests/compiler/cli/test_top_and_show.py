@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from somac.cli import run_command
-from somac.cli.top_and_show import entity_lines, state_lines
+from somac.cli.service_commands.top_and_show import entity_lines, state_lines
 
 CALL = {"cell": "Shop", "rate": 12.06, "p50": 0.0004, "p99": 1.25, "refused": 3}
 STATE: dict[str, Any] = {

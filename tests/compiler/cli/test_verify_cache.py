@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import result_cache, verify
-from somac.cli.check import check_program
-from somac.cli.verify import Wanted, verify_files
+from somac.cli.pipeline import result_cache
+from somac.cli.source_commands.check import check_program
+from somac.cli.verify_commands import verify
+from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.explore import SearchBudget
 
 PROGRAM = 'cell A { state m { a -> b } on f(id: String) { transition(id, "b") } }'

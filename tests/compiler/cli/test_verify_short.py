@@ -6,8 +6,8 @@ import pytest
 
 from somac.cli.commands import invoke
 from somac.explore.explorer import ProgramExplorer
-from somac.prove import workers
-from somac.prove.induction import Induction
+from somac.prove.invariants.induction import Induction
+from somac.prove.smt import workers
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,8 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.app import App
+from somart.core.operations.status.node_overview import state_of
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.postgres import wait_until
 

@@ -10,7 +10,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
 from somac.cli.commands import invoke
-from somac.cli.top_and_show import entity_lines
+from somac.cli.service_commands.top_and_show import entity_lines
 from tests.compiler.cli.hour_ago import MANIFEST, write_program
 from tests.compiler.cli.servers import Server
 from tests.support.browser import NEEDED, opened_browser

@@ -2,10 +2,10 @@
 
 import pytest
 
-from somac.codegen.checked_types import refined
-from somac.codegen.effect_analysis import EffectAnalysis
-from somac.codegen.routines import Routines
-from somac.codegen.type_inference import ANY, INT, NAT, STRING, TypeInference
+from somac.codegen.analysis.checked_types import refined
+from somac.codegen.analysis.effect_analysis import EffectAnalysis
+from somac.codegen.analysis.type_inference import ANY, INT, NAT, STRING, TypeInference
+from somac.codegen.naming.routines import Routines
 from somac.frontend import nodes as n
 from somac.load import load, load_text
 from tests.support.paths import ROOT

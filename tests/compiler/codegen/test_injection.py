@@ -10,9 +10,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.codegen import generate, load_in_memory
-from somac.codegen.literals import format_text, string
-from somac.codegen.name_mangling import CELL_ATTRIBUTES, RUNTIME_NAMES, attribute_name, python_name
-from somac.codegen.templates import docstring_text
+from somac.codegen.naming.name_mangling import (
+    CELL_ATTRIBUTES,
+    RUNTIME_NAMES,
+    attribute_name,
+    python_name,
+)
+from somac.codegen.python.literals import format_text, string
+from somac.codegen.python.templates import docstring_text
 from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from somac.codegen import generate, load_in_memory, native_handlers
+from somac.codegen import generate, load_in_memory
+from somac.codegen.cells import native_handlers
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App

@@ -2,10 +2,10 @@
 
 import pytest
 
-from somac.codegen.checked_types import CheckedTypes
-from somac.codegen.effect_analysis import EffectAnalysis
-from somac.codegen.proved_results import ResultProofs
-from somac.codegen.routines import Routines
+from somac.codegen.analysis.checked_types import CheckedTypes
+from somac.codegen.analysis.effect_analysis import EffectAnalysis
+from somac.codegen.analysis.proved_results import ResultProofs
+from somac.codegen.naming.routines import Routines
 from somac.load import load_text
 
 PROGRAM = """

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from somac.cli import run_command
-from somart.core.http import routing
+from somart.core.http.routes import routing
 from tests.backends.cluster.processes import build
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support import forked

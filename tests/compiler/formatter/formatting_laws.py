@@ -10,9 +10,9 @@ from somac import formatter
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.diagnostics import Severity
-from somac.frontend.lexer import TOKEN, ScanResult
 from somac.frontend.parser import ParseResult, parse
 from somac.frontend.source import Source
+from somac.frontend.syntax.lexer import TOKEN, ScanResult
 
 
 @lru_cache(maxsize=4)

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from somac.frontend.lexer import scan
+from somac.frontend.syntax.lexer import scan
 from tests.compiler.formatter.formatting_laws import assert_formats
 from tests.compiler.formatter.grammar_programs import program
 from tests.support.paths import ROOT

@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from pathlib import Path
 
-from somac.frontend import limits
+from somac.frontend.base import limits
 from somac.frontend.diagnostic_renderer import render, to_json
-from somac.frontend.lexer import scan
+from somac.frontend.syntax.lexer import scan
 from somac.load import LoadResult, load_text
 from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT, TESTS

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from somac.frontend import nodes as n
-from somac.frontend.lexer import scan
 from somac.frontend.parser import ParseResult, parse
 from somac.frontend.source import Source
+from somac.frontend.syntax.lexer import scan
 
 
 def parse_text(text: str) -> ParseResult:

@@ -16,7 +16,7 @@ small = st.integers(0, 20)
 
 def string(text: str) -> n.Str:
     """A literal with the parts that the parser finds in its text."""
-    from somac.frontend.printer import quoted
+    from somac.frontend.syntax.printer import quoted
     from tests.compiler.frontend.frontend_snippets import expr_of
 
     literal = expr_of(quoted(text))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from somac.frontend import nodes as n
-from somac.frontend.printer import expr_text
+from somac.frontend.syntax.printer import expr_text
 from tests.compiler.frontend.frontend_snippets import body_errors, body_of, expr_of
 
 a, b, c, d = (n.Name(x) for x in "abcd")

@@ -7,7 +7,7 @@ from cProfile import Profile
 
 import pytest
 
-from somac.frontend import limits
+from somac.frontend.base import limits
 from tests.compiler.frontend.frontend_snippets import parse_text
 
 

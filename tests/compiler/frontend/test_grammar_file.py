@@ -9,8 +9,8 @@ import pytest
 from parsimonious.exceptions import ParseError
 from parsimonious.grammar import Grammar
 
-from somac.frontend.lexer import RESERVED, SECTION_WORDS
 from somac.frontend.parser.grammar import grammar_text
+from somac.frontend.syntax.lexer import RESERVED, SECTION_WORDS
 
 CORPUS = Path(__file__).parent / "corpus"
 

@@ -7,7 +7,7 @@ import pytest
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
-from somac.frontend.lexer import CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS, scan
+from somac.frontend.syntax.lexer import CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS, scan
 from tests.compiler.frontend.frontend_snippets import (
     body_errors,
     body_of,

@@ -6,8 +6,8 @@ from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
 from somac.frontend.parser import parse
-from somac.frontend.printer import expr_text
 from somac.frontend.source import Source
+from somac.frontend.syntax.printer import expr_text
 from somac.load import load_text
 from somac.manifest import Manifest
 

@@ -11,12 +11,12 @@ import pytest
 from parsimonious.grammar import Grammar
 
 from somac.frontend.ast_walk import walk
-from somac.frontend.lexer import scan
 from somac.frontend.parser import packrat, raised_recursion_limit
 from somac.frontend.parser.ast_builder import AstBuilder, InvalidSyntax
 from somac.frontend.parser.grammar import fast_text
 from somac.frontend.parser.parse_tree import ParseTree, RuleMismatch
 from somac.frontend.source import Source
+from somac.frontend.syntax.lexer import scan
 from tests.compiler.formatter.grammar_programs import program
 from tests.support.paths import ROOT
 

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 
 from somac.frontend import nodes as n
 from somac.frontend.parser import parse
-from somac.frontend.printer import expr_text
 from somac.frontend.source import Source
+from somac.frontend.syntax.printer import expr_text
 from tests.compiler.frontend.frontend_snippets import expr_of, module_of
 from tests.compiler.frontend.frontend_trees import bodies, expressions
 from tests.support.module_printer import print_module

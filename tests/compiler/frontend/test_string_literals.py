@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
-from somac.frontend.printer import quoted
+from somac.frontend.syntax.printer import quoted
 from tests.compiler.frontend.frontend_snippets import expr_of
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from somac.cli import module_cache
-from somac.frontend.ast_dump import dump
+from somac.cli.pipeline import module_cache
 from somac.frontend.parser import parse
+from somac.frontend.syntax.ast_dump import dump
 from somac.load import load
 from tests.support.paths import ROOT
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.catalogue.builtins import BUILTINS
 from somart import std
 from somart.core.errors import SomaError
 

@@ -12,7 +12,7 @@ from somac.eval_compiler import compile_code
 from somac.load import load, load_text
 from somac.lsp.indexer import build_symbol_index
 from somac.manifest import Manifest
-from somac.resolve.scale_settings import shards_of
+from somac.resolve.annotations.scale_settings import shards_of
 from somart.core.model.stored_types import parse_type
 from somart.core.schema.model import schema_of
 

@@ -6,7 +6,7 @@ import pytest
 
 from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
-from somac.cli.check import check_outcome
+from somac.cli.source_commands.check import check_outcome
 from somac.codegen import generate, load_in_memory
 from somac.frontend.text_edits import apply_edits
 from somac.load import load_text
@@ -15,7 +15,7 @@ from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans_text
 from somac.typecheck import infer
 from somac.verify import verify
-from somac.verify.text_report import cost_lines
+from somac.verify.results.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine, std
 from somart.core.base import limits
 from somart.core.base.editions import LATEST

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from itertools import product
 
-from somac.frontend.builtins import Builtin, Effect
+from somac.frontend.catalogue.builtins import Builtin, Effect
 from somac.reference.entries import entries
 from somac.reference.page import ROWS, SETTING
 from tests.compiler.prove.model_probes import Probe

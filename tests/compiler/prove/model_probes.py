@@ -22,23 +22,23 @@ from typing import NamedTuple
 from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
-from somac.frontend.builtins import Effect
+from somac.frontend.catalogue.builtins import Effect
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import terms as t
-from somac.prove import values as v
-from somac.prove.execution import Execution, Progress, Unmodelled, stored_row
-from somac.prove.failures import FallibleExecution, FallibleInterpreter
-from somac.prove.interpreter import Interpreter
-from somac.prove.program_model import ProgramModel
-from somac.prove.queries import script_of
-from somac.prove.solver import Solver
-from somac.prove.state import BEFORE
-from somac.prove.steps import transactions_of
-from somac.prove.terms import Term
-from somac.prove.times import SCALES
-from somac.resolve.effects import effects_of
+from somac.prove.goals.program_model import ProgramModel
+from somac.prove.invariants.queries import script_of
+from somac.prove.memory_model import values as v
+from somac.prove.memory_model.state import BEFORE
+from somac.prove.smt import terms as t
+from somac.prove.smt.solver import Solver
+from somac.prove.smt.terms import Term
+from somac.prove.symbolic.execution import Execution, Progress, Unmodelled, stored_row
+from somac.prove.symbolic.failures import FallibleExecution, FallibleInterpreter
+from somac.prove.symbolic.interpreter import Interpreter
+from somac.prove.symbolic.steps import transactions_of
+from somac.prove.symbolic.times import SCALES
+from somac.resolve.code.effects import effects_of
 from somart import SomaError
 from somart.core.values import Variant
 from somart.core.values.slot_keys import unescaped

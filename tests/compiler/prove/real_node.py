@@ -14,7 +14,7 @@ from typing import NamedTuple
 from somac.codegen import generate, load_in_memory
 from somac.frontend.program import Program
 from somac.manifest import Manifest
-from somac.prove.tables import Table
+from somac.prove.memory_model.tables import Table
 from somart import App, SomaError, StandaloneEngine
 from somart.core.context.call_context import Identity
 from somart.core.errors import FAILURES
@@ -22,7 +22,7 @@ from somart.core.rules.assumptions import checks_of
 from somart.core.rules.constraint import Constraint
 from somart.core.rules.registry import Rules
 from somart.core.rules.status import Status, advance
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 from somart.core.txn.transaction import drive
 from somart.core.validation.claims import stated_request
 from somart.core.validation.handler_signature import HandlerContract

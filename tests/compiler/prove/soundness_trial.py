@@ -18,23 +18,23 @@ from typing import NamedTuple
 from somac.check.passes import trap_errors
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
-from somac.frontend.printer import param_text
+from somac.frontend.syntax.printer import param_text
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import terms as t
-from somac.prove import values as v
-from somac.prove.axioms import axioms
-from somac.prove.execution import stored_row
-from somac.prove.functions import is_time, rank
-from somac.prove.keys import tuple_of
-from somac.prove.program_model import ProgramModel
-from somac.prove.properties import KEY
-from somac.prove.prover import Effort
-from somac.prove.queries import GOAL, Fact, script_of
-from somac.prove.solver import Solver
-from somac.prove.state import BEFORE, WRITTEN, Layer, State, written
-from somac.prove.steps import Step
-from somac.prove.verdicts import Verdicts
+from somac.prove.goals.program_model import ProgramModel
+from somac.prove.goals.prover import Effort
+from somac.prove.goals.verdicts import Verdicts
+from somac.prove.invariants.properties import KEY
+from somac.prove.invariants.queries import GOAL, Fact, script_of
+from somac.prove.memory_model import values as v
+from somac.prove.memory_model.state import BEFORE, WRITTEN, Layer, State, written
+from somac.prove.smt import terms as t
+from somac.prove.smt.solver import Solver
+from somac.prove.symbolic.axioms import axioms
+from somac.prove.symbolic.execution import stored_row
+from somac.prove.symbolic.functions import is_time, rank
+from somac.prove.symbolic.keys import tuple_of
+from somac.prove.symbolic.steps import Step
 from somac.verify.data_rules import as_handlers
 from somart.core.base.editions import LATEST
 from somart.core.values import Variant

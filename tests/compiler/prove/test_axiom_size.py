@@ -1,8 +1,8 @@
 """The axioms of a query grow in proportion to its terms."""
 
-from somac.prove import terms as t
-from somac.prove.axioms import axioms
-from somac.prove.functions import rounded
+from somac.prove.smt import terms as t
+from somac.prove.symbolic.axioms import axioms
+from somac.prove.symbolic.functions import rounded
 
 
 def axioms_of_scale_rules(rows):

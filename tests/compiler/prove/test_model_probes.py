@@ -6,12 +6,12 @@ from typing import get_args
 import pytest
 
 from somac.frontend import nodes as n
-from somac.frontend.builtins import BUILTINS
-from somac.prove import terms as t
-from somac.prove.builtin_calls import Builtins
-from somac.prove.execution import Execution
-from somac.prove.interpreter import Interpreter
-from somac.prove.memory import Memory
+from somac.frontend.catalogue.builtins import BUILTINS
+from somac.prove.smt import terms as t
+from somac.prove.symbolic.builtin_calls import Builtins
+from somac.prove.symbolic.execution import Execution
+from somac.prove.symbolic.interpreter import Interpreter
+from somac.prove.symbolic.memory import Memory
 from somac.reference.entries import entries
 from tests.compiler.prove.builtin_probes import (
     DECLARATIONS,

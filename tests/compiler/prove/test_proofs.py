@@ -7,13 +7,15 @@ from textwrap import dedent
 
 import pytest
 
-from somac.cli.compile_pipeline import read
+from somac.cli.pipeline.compile_pipeline import read
 from somac.load import load_text
 from somac.manifest import Manifest, load_manifest
-from somac.prove import assumptions, induction, prove
-from somac.prove.program_proofs import ProgramProofs
+from somac.prove import prove
+from somac.prove.goals.program_proofs import ProgramProofs
+from somac.prove.invariants import induction
+from somac.prove.symbolic import assumptions
 from somac.verify.data_rules import with_rules
-from somac.verify.model_cache import ModelCache
+from somac.verify.logic.model_cache import ModelCache
 from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 

@@ -4,7 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from somac.prove import (
+from somac.prove.invariants import properties
+from somac.prove.invariants.induction import Induction
+from somac.prove.memory_model import tables
+from somac.prove.memory_model import values as v
+from somac.prove.memory_model.state import State
+from somac.prove.smt import sums
+from somac.prove.smt import terms as t
+from somac.prove.symbolic import (
     axioms,
     builtin_calls,
     declared_types,
@@ -13,17 +20,10 @@ from somac.prove import (
     loops,
     memory,
     operators,
-    properties,
     steps,
-    sums,
-    tables,
     times,
 )
-from somac.prove import terms as t
-from somac.prove import values as v
-from somac.prove.execution import Execution
-from somac.prove.induction import Induction
-from somac.prove.state import State
+from somac.prove.symbolic.execution import Execution
 from tests.compiler.prove.soundness_trial import run_trial
 
 

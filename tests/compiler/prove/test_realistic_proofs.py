@@ -5,14 +5,16 @@ import os
 
 import pytest
 
-from somac.cli.compile_pipeline import read
+from somac.cli.pipeline.compile_pipeline import read
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove, prover, workers
-from somac.prove.induction import Induction
-from somac.prove.program_proofs import ProgramProofs
-from somac.prove.solver import Solver, SolverError
-from somac.verify.model_cache import ModelCache
+from somac.prove import prove
+from somac.prove.goals import prover
+from somac.prove.goals.program_proofs import ProgramProofs
+from somac.prove.invariants.induction import Induction
+from somac.prove.smt import workers
+from somac.prove.smt.solver import Solver, SolverError
+from somac.verify.logic.model_cache import ModelCache
 from somart.core.base.editions import LATEST
 from tests.compiler.prove.real_node import RealNode
 from tests.support.paths import ROOT

@@ -7,7 +7,7 @@ from somac.frontend.program import sections
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_verdicts
-from somac.verify.report import VerifyReport
+from somac.verify.results.report import VerifyReport
 from somac.verify.selection import Selection
 from tests.support.paths import ROOT
 

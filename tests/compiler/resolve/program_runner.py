@@ -8,7 +8,7 @@ from somac.frontend.program import Program
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.termination import TerminationChecker
+from somac.verify.checks.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.frontend import nodes as n
-from somac.frontend.builtins import BUILTINS, Effect
+from somac.frontend.catalogue.builtins import BUILTINS, Effect
 from somac.load import load_text
 from somac.resolve.batched_reads import batched_reads
 from somart.core.base.editions import LATEST

@@ -8,16 +8,16 @@ from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.codegen import may_change
 from somac.eval_compiler import _problems as eval_problems
-from somac.explore.slicing import STATES, Slicer
-from somac.frontend.builtins import BUILTINS, Builtin, Effect
+from somac.explore.model.slicing import STATES, Slicer
+from somac.frontend.catalogue.builtins import BUILTINS, Builtin, Effect
 from somac.frontend.diagnostics import Severity
 from somac.frontend.editions import under_edition
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.context import Context
+from somac.prove.memory_model.context import Context
 from somac.resolve import resolve
-from somac.resolve.effects import describe_effects
-from somac.verify.reachable_code import Reachability
+from somac.resolve.code.effects import describe_effects
+from somac.verify.machines.reachable_code import Reachability
 from somart.core.base.editions import LATEST
 
 PROGRAM = """cell A {

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.check import check
-from somac.codegen.api_comments import api_comments
+from somac.codegen.descriptions.api_comments import api_comments
 from somac.docgen.program_page import program_page
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text

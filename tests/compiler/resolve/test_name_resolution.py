@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.catalogue.builtins import BUILTINS
 from somart.core.base.editions import LATEST
 from tests.compiler.resolve.program_runner import about_termination, errors, refinement_doubts, run
 

@@ -3,8 +3,8 @@
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
-from somac.resolve import jobs
-from somac.resolve.state_exits import jobs_by_state
+from somac.resolve.code import jobs
+from somac.resolve.data_flow.state_exits import jobs_by_state
 
 
 def test_each_job_is_resolved_once_for_all_states(monkeypatch):

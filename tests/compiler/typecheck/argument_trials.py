@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.builtins import BUILTINS, IN_TESTS, ROUND_PLACES
+from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, ROUND_PLACES
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.typecheck import infer
@@ -16,7 +16,7 @@ from somart.cell_tests.runner import run_tests
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
-from somart.core.http.response_builder import _status
+from somart.core.http.routes.response_builder import _status
 from somart.core.values.response_marker import STATUS
 
 MANIFEST = '[package]\nname = "trials"\n[auth.jwt]\nsecret = "env:TRIAL_SECRET"\n'

@@ -6,14 +6,20 @@ from pathlib import Path
 import pytest
 
 from somac.check import check
-from somac.frontend.builtin_signatures import kinds_in, parse_signature
-from somac.frontend.builtins import BUILTINS, IN_TESTS, ROUND_PLACES, TEST_REQUEST, parse_row
+from somac.frontend.catalogue.builtin_signatures import kinds_in, parse_signature
+from somac.frontend.catalogue.builtins import (
+    BUILTINS,
+    IN_TESTS,
+    ROUND_PLACES,
+    TEST_REQUEST,
+    parse_row,
+)
 from somac.manifest import Manifest, parse_manifest
 from somac.reference.entries import entries
 from somac.typecheck import infer
 from somart.core.bus.channel import LinkError
 from somart.core.http.auth import passwords
-from somart.core.std.client_sockets import ConnectionFailed
+from somart.core.std.web.client_sockets import ConnectionFailed
 from somart.http_client.client import Cause, HTTPFailure
 from tests.compiler.typecheck.argument_trials import (
     A_UUID,
@@ -59,9 +65,9 @@ def offline(tmp_path, monkeypatch):
     monkeypatch.setattr("somart.http_client.get_post.send", no_request)
     monkeypatch.setattr("somart.http_client.request.send", no_request)
     no_socket, no_link = failing(ConnectionFailed("offline")), failing(LinkError("offline"))
-    monkeypatch.setattr("somart.core.std.connections.WebSocket.connect", no_socket)
+    monkeypatch.setattr("somart.core.std.web.connections.WebSocket.connect", no_socket)
     links = type("Links", (), {"connect": no_link})()
-    monkeypatch.setattr("somart.core.std.connections._links_of", lambda _app: links)
+    monkeypatch.setattr("somart.core.std.web.connections._links_of", lambda _app: links)
     monkeypatch.setenv("TRIAL_SECRET", "s" * 32)
     monkeypatch.chdir(tmp_path)
     for name in ("rows.csv", "2028-01-02", "1970-01-01T00:00:00.000Z", A_UUID):

@@ -4,11 +4,11 @@ import pytest
 
 from somac.check import check
 from somac.cli import run_command
+from somac.frontend.base.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.frontend.diagnostics import Severity
-from somac.frontend.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.load import load, load_text
 from somac.manifest import Manifest
-from somac.typecheck.written_types import WRITTEN_TYPES_MAX
+from somac.typecheck.uses.written_types import WRITTEN_TYPES_MAX
 from tests.compiler.typecheck.typed_programs import loaded, running
 from tests.compiler.typecheck.untyped_results import untyped_results
 from tests.support.paths import ROOT

@@ -6,8 +6,8 @@ import re
 import pytest
 
 from somac.frontend import nodes as n
+from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somac.frontend.program import python_of
-from somac.frontend.slot_operations import OPERATIONS
 from somac.resolve import resolve
 from tests.compiler.typecheck.typed_programs import LIBRARY, loaded, rejections
 from tests.support.paths import ROOT

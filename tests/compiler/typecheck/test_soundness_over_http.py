@@ -7,8 +7,8 @@ import pytest
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
-from somac.frontend.builtin_types import FORMATTED
-from somac.frontend.operators import COMPARISONS
+from somac.frontend.catalogue.operators import COMPARISONS
+from somac.frontend.expansion.builtin_types import FORMATTED
 from somac.typecheck import infer
 from somac.typecheck import model as t
 from tests.compiler.typecheck.program_forms import DECLARATIONS, handlers

@@ -6,7 +6,7 @@ from somac.check import check
 from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.access_control import AccessPolicy, access_of
+from somac.resolve.annotations.access_control import AccessPolicy, access_of
 from tests.compiler.typecheck.typed_programs import loaded, responses
 
 PROGRAM = """const MORE = [0, ...[1]]

@@ -9,7 +9,7 @@ from collections import defaultdict
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import children, walk
 from somac.load import load
-from somac.resolve.callgraph import call_graph
+from somac.resolve.code.callgraph import call_graph
 from somac.typecheck import infer
 from somac.typecheck.context import quoted
 from somac.typecheck.model import has_untyped_part

@@ -8,7 +8,7 @@ from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.verdicts import with_verdicts
-from somac.verify.report import VerifyReport
+from somac.verify.results.report import VerifyReport
 
 pytestmark = pytest.mark.slow
 

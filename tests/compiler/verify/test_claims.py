@@ -110,7 +110,7 @@ def test_every_passing_line_is_a_documented_claim() -> None:
 def test_every_pass_message_in_the_source_is_documented() -> None:
     """Includes messages that no example prints. Each is matched by its first words."""
     missing = []
-    for path in sorted((ROOT / "somac" / "verify").glob("*.py")):
+    for path in sorted((ROOT / "somac" / "verify").rglob("*.py")):
         for text in SOURCE.findall(path.read_text("utf-8")):
             words = re.split(r"[{(\[`]", text)[0].strip()
             if len(words) > 3 and words not in CLAIMS:

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.explore import SearchBudget, explore
-from somac.explore.slicing import Slicer
+from somac.explore.model.slicing import Slicer
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text

@@ -21,13 +21,13 @@ from somac.frontend.program import Program, sections
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.report import VerifyReport, status_of
-from somac.verify.state_graph import state_names
+from somac.verify.machines.state_graph import state_names
+from somac.verify.results.report import VerifyReport, status_of
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
-from somart.core.txn.entity_state_machine import Machine
+from somart.core.txn.machines.entity_state_machine import Machine
 from somart.core.txn.transaction import drive
 from tests.compiler.verify.verify_programs import manifest_of
 

@@ -8,7 +8,7 @@ from somac.frontend.diagnostics import Diagnostic
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.verify import verify
-from somac.verify.properties import COMPARED_MAX
+from somac.verify.machines.properties import COMPARED_MAX
 from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import machine, manifest_of, report_on
 

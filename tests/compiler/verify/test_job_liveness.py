@@ -10,7 +10,7 @@ from somac.codegen.counterexample_tests import emitted_tests, skipped_counterexa
 from somac.load import load_text
 from somac.reports.liveness_verdicts import with_liveness
 from somac.verify import verify
-from somac.verify.report import VerifyReport, status_of, verdict_of
+from somac.verify.results.report import VerifyReport, status_of, verdict_of
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend import limits
 from somac.frontend import nodes as n
+from somac.frontend.base import limits
 from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.replica_safety import LARGEST
-from somac.verify.report import VerifyReport
+from somac.verify.checks.replica_safety import LARGEST
+from somac.verify.results.report import VerifyReport
 
 
 def chain(size: int, *more: tuple[str, str]) -> Program:

@@ -10,12 +10,13 @@ from somac.cli import run_command
 from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import program_proofs, workers
-from somac.prove.induction import Induction
-from somac.prove.loop_facts import loop_facts
-from somac.prove.program_model import ProgramModel
-from somac.prove.prover import Prover
-from somac.prove.solver import Solver
+from somac.prove.goals import program_proofs
+from somac.prove.goals.program_model import ProgramModel
+from somac.prove.goals.prover import Prover
+from somac.prove.invariants.induction import Induction
+from somac.prove.invariants.loop_facts import loop_facts
+from somac.prove.smt import workers
+from somac.prove.smt.solver import Solver
 from somac.reports.rule_search import RuleSearch
 
 pytestmark = pytest.mark.slow

@@ -15,8 +15,8 @@ import somac
 import somart
 from somac.load import load_text
 from somac.verify import precomputed_models, verify
-from somac.verify.json_report import json_report
-from somac.verify.model_cache import ModelCache
+from somac.verify.logic.model_cache import ModelCache
+from somac.verify.results.json_report import json_report
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of

@@ -19,7 +19,7 @@ from somac.frontend.program import Program, sections
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.state_graph import MachineGraph
+from somac.verify.machines.state_graph import MachineGraph
 from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 

@@ -19,10 +19,10 @@ from somac.frontend.program import Program
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.ctl import parse
-from somac.verify.fairness import FairnessConstraint
-from somac.verify.kripke import Kripke
-from somac.verify.state_graph import MachineGraph
+from somac.verify.logic.ctl import parse
+from somac.verify.logic.fairness import FairnessConstraint
+from somac.verify.logic.kripke import Kripke
+from somac.verify.machines.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -12,14 +12,14 @@ import pytest
 
 from somac.cli import run_command
 from somac.explore import SearchBudget, explore
-from somac.explore.counterexample_report import TracedFinding
+from somac.explore.counterexamples.counterexample_report import TracedFinding
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_blocked_entities
 from somac.verify import verify
-from somac.verify.finding_messages import summarize_report
+from somac.verify.results.finding_messages import summarize_report
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from somac.cli.verify import Wanted, verify_files
+from somac.cli.verify_commands.verify import Wanted, verify_files
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

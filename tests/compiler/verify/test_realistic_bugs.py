@@ -9,7 +9,7 @@ import pytest
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
-from somac.explore.search_schedule import ONE_NODE
+from somac.explore.searches.search_schedule import ONE_NODE
 from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load

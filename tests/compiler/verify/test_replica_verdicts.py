@@ -6,9 +6,9 @@ import pytest
 
 from somac.load import load_text
 from somac.verify import verify
-from somac.verify.json_report import json_report
-from somac.verify.report import VerifyReport
-from somac.verify.text_report import replica_lines, summary_lines, text_report
+from somac.verify.results.json_report import json_report
+from somac.verify.results.report import VerifyReport
+from somac.verify.results.text_report import replica_lines, summary_lines, text_report
 from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import lines, manifest_of, report_on
 

@@ -8,13 +8,13 @@ import pytest
 from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import program_proofs
-from somac.prove.prover import Prover
-from somac.prove.solver import Solver
+from somac.prove.goals import program_proofs
+from somac.prove.goals.prover import Prover
+from somac.prove.smt.solver import Solver
 from somac.reports.suggested_rules import is_helpful
 from somac.reports.verdicts import with_verdicts
-from somac.verify.model_cache import ModelCache
-from somac.verify.report import VerifyReport
+from somac.verify.logic.model_cache import ModelCache
+from somac.verify.results.report import VerifyReport
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

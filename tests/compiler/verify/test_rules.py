@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from somac.explore import ExplorationResult, SearchBudget, explore
-from somac.explore.pytest_emitter import emitted_tests
+from somac.explore.counterexamples.pytest_emitter import emitted_tests
 from somac.load import load
 from somac.manifest import load_manifest
 

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.cli.commands import invoke
-from somac.verify.report import verdict_of
+from somac.verify.results.report import verdict_of
 from tests.compiler.verify.test_workflow_proofs import termination  # noqa: F401
 
 pytestmark = pytest.mark.slow

@@ -2,8 +2,9 @@
 
 import pytest
 
-from somac.explore import SearchBudget, explore, liveness_search, search
-from somac.explore.access_model import AccessModel
+from somac.explore import SearchBudget, explore, liveness_search
+from somac.explore.model.access_model import AccessModel
+from somac.explore.searches import search
 from somac.load import load_text
 from somac.reports.liveness_verdicts import with_liveness
 from somac.reports.policy_verdicts import policy_verdicts

@@ -3,8 +3,8 @@
 import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
+from somac.explore.model.trace_step import RESUMED, current_title, with_names
 from somac.explore.replay import broken_after
-from somac.explore.trace_step import RESUMED, current_title, with_names
 from somac.load import load
 from somac.manifest import Manifest
 from somac.verify.data_rules import ClientCall

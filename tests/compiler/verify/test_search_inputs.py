@@ -3,11 +3,11 @@
 import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
-from somac.explore.results import Lead
+from somac.explore.searches.results import Lead
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.bounded_search import committing_calls
-from somac.prove.program_model import ProgramModel
+from somac.prove.goals.bounded_search import committing_calls
+from somac.prove.goals.program_model import ProgramModel
 
 pytestmark = pytest.mark.slow
 BANK = """cell type Transfer { from: String, to: String, amount: Int, fee: Int? }

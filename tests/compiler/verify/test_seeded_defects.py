@@ -14,10 +14,10 @@ import pytest
 
 from somac.frontend.program import Program
 from somac.load import load_text
-from somac.verify.composition import composition_blocks, protocol_blocks
-from somac.verify.distribution import distribution_block
-from somac.verify.report import CheckResult
-from somac.verify.termination import TerminationChecker
+from somac.verify.checks.composition import composition_blocks, protocol_blocks
+from somac.verify.checks.distribution import distribution_block
+from somac.verify.checks.termination import TerminationChecker
+from somac.verify.results.report import CheckResult
 from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 

@@ -4,18 +4,19 @@ from itertools import count
 
 import pytest
 
-from somac.explore import search
-from somac.explore.confirmation import Confirmation
+from somac.explore.counterexamples.confirmation import Confirmation
+from somac.explore.searches import search
 from somac.plan import costs
 from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
-from somac.prove import conversions, keys, liveness, policy_comparison, request_values, steps
-from somac.prove.access import AccessProver
-from somac.prove.callers import job_caller
-from somac.prove.execution import Execution
-from somac.prove.interpreter import Interpreter
-from somac.prove.liveness import MachineLiveness
-from somac.prove.tables import Tables
+from somac.prove.goals import liveness, policy_comparison
+from somac.prove.goals.access import AccessProver
+from somac.prove.goals.liveness import MachineLiveness
+from somac.prove.memory_model.tables import Tables
+from somac.prove.symbolic import conversions, keys, request_values, steps
+from somac.prove.symbolic.callers import job_caller
+from somac.prove.symbolic.execution import Execution
+from somac.prove.symbolic.interpreter import Interpreter
 from somac.reports import policy_verdicts
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules

@@ -12,16 +12,16 @@ from types import SimpleNamespace
 import pytest
 
 from somac.cli.commands import invoke
-from somac.cli.verify import Wanted, verify_files
+from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.explore import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.prove import workers
-from somac.prove.program_proofs import ProgramProofs
+from somac.prove.goals.program_proofs import ProgramProofs
 from somac.prove.results import Obstacle, Proof
+from somac.prove.smt import workers
 from somac.reports import checked_hints, verdicts
 from somac.reports.rule_search import RuleSearch
-from somac.verify.report import VerifyReport
+from somac.verify.results.report import VerifyReport
 from somart.core.operations.dashboard.proof_panels import proofs_line
 from tests.support.paths import ROOT
 
@@ -129,7 +129,7 @@ def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypat
 def test_a_search_that_times_out_claims_nothing_and_is_not_cached(soma, monkeypatch):
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None))
     with monkeypatch.context() as patch:
-        patch.setattr("somac.explore.progress.GRACE", -1000)
+        patch.setattr("somac.explore.model.progress.GRACE", -1000)
         rule = rule_in_json(soma, till())
     assert rule["verdict"] == "inconclusive"
     assert rule["message"].startswith("a limit on CPU time cut the search short")

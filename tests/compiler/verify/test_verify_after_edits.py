@@ -11,22 +11,24 @@ from dataclasses import replace
 import pytest
 
 from somac.check import check
-from somac.cli import result_cache
+from somac.cli.pipeline import result_cache
 from somac.explore import SearchBudget, explorer
 from somac.explore.access_search import find_faults
-from somac.explore.guided_search import GuidedSearch
+from somac.explore.searches.guided_search import GuidedSearch
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.prove import program_model, queries, workers
-from somac.prove.access import AccessProver
-from somac.prove.induction import Induction
-from somac.prove.program_proofs import ProgramProofs
-from somac.prove.solver import Solver
+from somac.prove.goals import program_model
+from somac.prove.goals.access import AccessProver
+from somac.prove.goals.program_proofs import ProgramProofs
+from somac.prove.invariants import queries
+from somac.prove.invariants.induction import Induction
+from somac.prove.smt import workers
+from somac.prove.smt.solver import Solver
 from somac.reports.verdicts import with_verdicts
 from somac.verify import verify
-from somac.verify.json_report import json_report
-from somac.verify.model_cache import ModelCache
-from somac.verify.report import verdict_of
+from somac.verify.logic.model_cache import ModelCache
+from somac.verify.results.json_report import json_report
+from somac.verify.results.report import verdict_of
 from somart.core.protocols.capabilities import delivers
 from somart.operator_commands.status_line import StatusLine
 from tests.compiler.verify.verify_programs import manifest_of

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.verify_summary import (
+from somac.cli.verify_commands.verify_summary import (
     LINES_MAX,
     SummaryRenderer,
     VerifySummary,
@@ -20,8 +20,8 @@ from somac.frontend.source import Source, Span
 from somac.load import load_text
 from somac.manifest import load_manifest
 from somac.verify import verify
-from somac.verify.finding_messages import entity_noun, summarize_report
-from somac.verify.findings import Finding
+from somac.verify.results.finding_messages import entity_noun, summarize_report
+from somac.verify.results.findings import Finding
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import machine, report_on
 from tests.support.paths import TESTS

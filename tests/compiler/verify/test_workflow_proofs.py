@@ -6,12 +6,12 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.prove.induction import Induction, OutOfResources
-from somac.prove.program_model import ProgramModel
-from somac.prove.verdicts import Effort, Verdicts
+from somac.prove.goals.program_model import ProgramModel
+from somac.prove.goals.verdicts import Effort, Verdicts
+from somac.prove.invariants.induction import Induction, OutOfResources
 from somac.reports import liveness_verdicts
 from somac.verify import verify
-from somac.verify.report import verdict_of
+from somac.verify.results.report import verdict_of
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of

@@ -12,10 +12,10 @@ from io import StringIO
 from random import Random
 from urllib.parse import quote
 
-from somac.verify.report import verdict_of
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import DEFAULT_LIMITS
-from somart.core.http.request_parser import RequestParser
+from somac.verify.results.report import verdict_of
+from somart.core.http.messages.limits import DEFAULT_LIMITS
+from somart.core.http.messages.request_parser import RequestParser
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.compiler.verify.verdict_programs import Sample, mostly

@@ -21,7 +21,7 @@ from somac.plan.verdicts import Growth
 from somac.reports.liveness_verdicts import with_liveness
 from somac.reports.verdicts import with_verdicts
 from somac.verify import verify
-from somac.verify.report import verdict_of
+from somac.verify.results.report import verdict_of
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
@@ -34,7 +34,7 @@ from somart.core.protocols.capabilities import delivers
 from somart.core.protocols.wire.messages import IMPORT, Command
 from somart.core.storage.hints import hinted
 from somart.core.storage.value_codec import encode
-from somart.core.txn.caught_failures import result_of
+from somart.core.txn.outcomes.caught_failures import result_of
 from somart.core.txn.transaction import CURRENT, fetched
 from somart.core.validation.request_type import request_value
 from somart.data_commands.row_import import ImportRequest, import_rows

@@ -7,7 +7,7 @@ from pathlib import Path
 from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
-from somac.verify.report import VerifyReport
+from somac.verify.results.report import VerifyReport
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 

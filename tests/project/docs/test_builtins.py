@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.inspect_commands import explain_code
-from somac.frontend.builtin_types import FORMATTED
-from somac.frontend.builtins import BUILTINS, NATIVE
+from somac.cli.source_commands.inspect_commands import explain_code
+from somac.frontend.catalogue.builtins import BUILTINS, NATIVE
+from somac.frontend.expansion.builtin_types import FORMATTED
 from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import ROWS, SETTING, page
 from tests.project.docs.test_docs import MANIFEST, Shell

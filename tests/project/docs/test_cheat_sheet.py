@@ -14,7 +14,7 @@ import pytest
 
 from somac.check.passes import check
 from somac.cli import run_command
-from somac.cli.new import starters
+from somac.cli.source_commands.new import starters
 from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.load import load_text
 from somac.manifest import parse_manifest

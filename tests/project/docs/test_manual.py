@@ -11,13 +11,13 @@ import pytest
 
 from somac.check.passes import check
 from somac.check.traps.synonyms import DEPRECATED
-from somac.frontend import limits as compiler
+from somac.frontend.base import limits as compiler
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
 from somart.core.base import limits as runtime
-from somart.core.http.limits import DEFAULT_LIMITS as SERVER
+from somart.core.http.messages.limits import DEFAULT_LIMITS as SERVER
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from tests.project.docs import test_builtins, test_language
 from tests.project.docs.test_docs import FENCE, LINK, fences

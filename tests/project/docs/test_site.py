@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from somac import __version__
-from somac.cli.doc import document_program
+from somac.cli.source_commands.doc import document_program
 from somac.docgen.static_site import SitePage, write_site
 from tests.project.docs.test_docs import LINK
 from tests.support.browser import NEEDED, opened_browser

@@ -16,10 +16,10 @@ from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
-from somart.core.http.application import SiteOptions, served_cell
+from somart.core.http.access.idempotency import IdempotencyStore
 from somart.core.http.auth.credentials import credentials_of
-from somart.core.http.idempotency import IdempotencyStore
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 

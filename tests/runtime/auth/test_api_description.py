@@ -10,7 +10,7 @@ from openapi_spec_validator import validate
 from somac.check.http.routes import route_errors
 from somac.load import load_text
 from somac.manifest import parse_manifest
-from somart.core.http.openapi import mounted_at
+from somart.core.http.api_description.openapi import mounted_at
 from tests.runtime.auth.served_programs import Served
 
 FORM, MULTIPART = "application/x-www-form-urlencoded", "multipart/form-data"

@@ -17,9 +17,9 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somart.asgi import AsgiApp
-from somart.core.http.message import Request
-from somart.core.http.sse import EventStream
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.sse import EventStream
+from somart.core.http.servers.websocket import SocketAccess
 from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """

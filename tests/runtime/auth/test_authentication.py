@@ -15,7 +15,7 @@ from somac.manifest import AuthSection, Manifest, ServeSection, WebhookSection
 from somart.asgi.messages import client_address, request_of
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.secrets import MissingSecret
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from somart.core.operations.dashboard.page import dashboard_page
 from tests.runtime.auth.served_programs import Answer, Served
 

@@ -15,7 +15,7 @@ from trio.testing import MockClock
 from somac.manifest import parse_manifest
 from somart.core.base import limits
 from somart.core.http.auth.secrets import MissingSecret
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from somart.tokens.bearer_tokens import IdentityProvider
 from tests.runtime.auth.served_programs import Served
 
@@ -152,7 +152,7 @@ def test_a_stream_ends_when_its_token_expires(monkeypatch):
     check = served.site.streams.socket_check("me", request, "")
     assert trio.run(check, None)
     later = time.time() + 7201
-    monkeypatch.setattr("somart.core.http.authenticator.time.time", lambda: later)
+    monkeypatch.setattr("somart.core.http.access.authenticator.time.time", lambda: later)
     assert not trio.run(check, None)
 
 

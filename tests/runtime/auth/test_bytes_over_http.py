@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import trio
 
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
 PICTURE = bytes(range(240, 256)) + b"\0{"

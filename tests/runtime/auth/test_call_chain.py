@@ -7,8 +7,8 @@ import trio
 
 from somart import SomaError
 from somart.cell_tests.runner import run_tests
-from somart.core.executor.admin.error_stats import decode_report, encode_report, report_of
 from somart.core.model.error_location import SHOWN_CALLERS, callers, render_error
+from somart.core.operations.status.error_stats import decode_report, encode_report, report_of
 from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """cell Shop {

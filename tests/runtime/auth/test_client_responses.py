@@ -10,10 +10,10 @@ import trio
 from somac.check.passes import check
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.request_uses import reads_request_url
-from somart.core.http.message import Request
-from somart.core.http.trusted_proxies import TrustedProxies
-from somart.core.http.websocket import SocketAccess
+from somac.resolve.web.request_uses import reads_request_url
+from somart.core.http.messages.message import Request
+from somart.core.http.messages.trusted_proxies import TrustedProxies
+from somart.core.http.servers.websocket import SocketAccess
 from tests.runtime.auth.served_programs import Served
 
 SITE = """

@@ -9,7 +9,7 @@ from somac.check.passes import check
 from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
 FILES = """

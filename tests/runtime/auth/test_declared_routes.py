@@ -12,7 +12,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart.client import _request
 from somart.core.base.editions import LATEST
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
 SHOP = """

@@ -8,8 +8,8 @@ import trio
 from somart.core.base.dashboard_token import dashboard_token
 from somart.core.base.url_credentials import redacted, without_url_paths
 from somart.core.errors import UNAVAILABLE, SomaError
-from somart.core.http.message import Request
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.node.options import ServeOptions
 from somart.core.node.startup_banner import banner
 from tests.runtime.auth.served_programs import Served

@@ -8,9 +8,9 @@ from trio.testing import MockClock
 
 from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, SomaError
-from somart.core.http.message import RequestRejected
-from somart.core.http.response_builder import reply
-from somart.core.http.stream_access import StreamAccess
+from somart.core.http.access.stream_access import StreamAccess
+from somart.core.http.messages.message import RequestRejected
+from somart.core.http.routes.response_builder import reply
 from somart.core.values.response_marker import STATUS
 from somart.core.values.row_source import RowSource
 from somart.core.values.value_types import Lambda

@@ -15,11 +15,11 @@ from somart.asgi.messages import request_of
 from somart.core.bus.program_links import Links
 from somart.core.context.call_context import SYSTEM
 from somart.core.errors import SomaError
-from somart.core.http.message import Request, RequestRejected
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request, RequestRejected
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.handshake import Hello
-from somart.core.std.connections import _listen
+from somart.core.std.web.connections import _listen
 from somart.core.validation.handler_signature import ValidationError
 from tests.runtime.auth.served_programs import Served
 

@@ -6,9 +6,9 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from somart.core.http.message import Request, TokenIdentity
-from somart.core.http.sse import EventStream
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request, TokenIdentity
+from somart.core.http.servers.sse import EventStream
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.txn.event_hub import Event
 from tests.runtime.auth.served_programs import Served
 

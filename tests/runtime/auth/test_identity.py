@@ -13,9 +13,9 @@ from somac.manifest import parse_manifest
 from somart.core.base.limits import STREAM_ACCESS_SECONDS
 from somart.core.errors import SomaError
 from somart.core.http.auth.api_keys import new_key, parse_keys
-from somart.core.http.message import Request
-from somart.core.http.sse import EventStream
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.sse import EventStream
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.storage.interface import NotFetched
 from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served

@@ -6,7 +6,7 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.catalogue.builtins import BUILTINS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST

@@ -12,7 +12,7 @@ import jwt
 import pytest
 import trio
 
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.test_bearer_tokens import KEYS, OWN, SECRET, manifest_of
 

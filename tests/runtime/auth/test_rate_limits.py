@@ -12,9 +12,9 @@ from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
-from somart.core.http.message import Request
-from somart.core.http.rate_limiter import RateLimited, RateLimiter
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.access.rate_limiter import RateLimited, RateLimiter
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.model.rate_limits import RateLimit
 from somart.core.txn.transaction import Transaction
 from tests.runtime.auth.served_programs import Served

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from somart.core.http.body_parsing import decode_percent
-from somart.core.http.message import RequestRejected
-from somart.core.http.response_builder import reply
+from somart.core.http.messages.body_parsing import decode_percent
+from somart.core.http.messages.message import RequestRejected
+from somart.core.http.routes.response_builder import reply
 from somart.core.std import response
 from tests.runtime.auth.served_programs import Served
 

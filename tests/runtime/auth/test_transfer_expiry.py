@@ -12,8 +12,8 @@ from somac.manifest import parse_manifest
 from somart import SomaError
 from somart.core import parts
 from somart.core.http.auth import passwords
-from somart.core.http.incoming_body import IncomingBody
-from somart.core.http.message import Request
+from somart.core.http.messages.incoming_body import IncomingBody
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
 pytestmark = pytest.mark.slow

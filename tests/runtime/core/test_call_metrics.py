@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from somart import App
-from somart.core.txn.call_metrics import BOUNDS, HandlerName, quantile
+from somart.core.txn.outcomes.call_metrics import BOUNDS, HandlerName, quantile
 from tests.runtime.core.restartable_apps import compiled
 
 SOURCE = """

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
-from somart.core.executor.admin.node_overview import state_of
-from somart.core.txn.entity_state_machine import Machine
+from somart.core.operations.status.node_overview import state_of
+from somart.core.txn.machines.entity_state_machine import Machine
 from somart.sim.disk import SimulatedDisk
 from tests.runtime.core.gauge_program import Clock
 from tests.runtime.core.restartable_apps import compiled

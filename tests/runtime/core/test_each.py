@@ -17,10 +17,10 @@ from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.errors import CONFLICT, UNKNOWN
-from somart.core.http.application import SiteOptions
-from somart.core.http.idempotency import IdempotencyStore
-from somart.core.http.message import Request, Response
-from somart.core.http.response_builder import error_reply
+from somart.core.http.access.idempotency import IdempotencyStore
+from somart.core.http.messages.message import Request, Response
+from somart.core.http.routes.response_builder import error_reply
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive

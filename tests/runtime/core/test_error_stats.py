@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from somart.core.executor.admin.error_stats import (
+from somart.core.operations.status.error_stats import (
     ErrorStat,
     NodeReport,
     decode_report,

@@ -15,10 +15,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import App, SomaError, StandaloneEngine
-from somart.core.executor.admin.entity_view import describe_entity
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.operator_actions import TIMER, manual_transition
 from somart.core.jobs.timers import decide_timer, schedule_of
+from somart.core.operations.status.entity_view import describe_entity
+from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.entities import HistoryRecord
 from tests.runtime.core.restartable_apps import compiled
 

@@ -19,9 +19,9 @@ import trio.testing
 from somart import App
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.job_admin import list_jobs
+from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.hints import hinted
 from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling

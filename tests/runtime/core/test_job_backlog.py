@@ -12,14 +12,14 @@ import trio.testing
 
 from somart import App, StandaloneEngine
 from somart.core.base import limits
-from somart.core.executor.admin.node_overview import count_dead_letters
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.job_admin import list_jobs, retry_jobs
 from somart.core.jobs.outbox_feed import OutboxFeed
 from somart.core.jobs.running_job import RunningJob
+from somart.core.operations.status.node_overview import count_dead_letters
 from somart.core.storage.rows import TableEntry
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 from tests.runtime.core.restartable_apps import compiled
 
 MANY = 300

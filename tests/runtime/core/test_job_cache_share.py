@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from somart import App, StandaloneEngine
 from somart.core.base import limits
 from somart.core.model.slot_properties import SlotRules
-from somart.postgres.store.cache import Cache
+from somart.postgres.store.cached.cache import Cache
 from tests.runtime.core.restartable_apps import compiled
 
 PROGRAM = """

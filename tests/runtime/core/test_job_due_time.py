@@ -2,10 +2,10 @@
 
 import pytest
 
-from somac.resolve.jobs import DEFAULT_TIMEOUT_MS
+from somac.resolve.code.jobs import DEFAULT_TIMEOUT_MS
 from somart.core.errors import SomaError
 from somart.core.model.retry_policy import DEFAULT
-from somart.core.txn.job_due_time import due_at
+from somart.core.txn.outbox.job_due_time import due_at
 from somart.operator_commands.jobs import _due_time
 
 NOW = 1_800_000_000_000

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from somac.cli.commands import invoke
 from somart import ops
 from somart.core.model.query import KEY
-from somart.core.txn.key_ranges import string_bounds
+from somart.core.txn.slots.key_ranges import string_bounds
 from somart.core.values.tuple_keys import decode_key, encode_key, first_component
 
 STRINGS = st.text('\0 !a"(\ud7ff\ue000\U0010ffff', max_size=3)

@@ -11,8 +11,8 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
-from somart.core.executor.admin.entity_view import describe_entity
 from somart.core.executor.app import App
+from somart.core.operations.status.entity_view import describe_entity
 from somart.core.values.slot_keys import ESCAPE
 
 PROGRAM = """cell A {

@@ -8,7 +8,7 @@ import pytest
 from somac.cli.commands import invoke
 from somart.core.executor.job_binding import _outcome
 from somart.core.model.retry_policy import DEFAULT
-from somart.core.txn.job_outbox import Job, decode_job
+from somart.core.txn.outbox.job_outbox import Job, decode_job
 
 POST = 'http_request("POST", "https://pay.example/c", {})'
 GET = 'http_request("GET", "https://pay.example/c", {})'

@@ -11,7 +11,7 @@ import pytest
 from somart import ProgramSpec, SomaError
 from somart.asgi import AsgiApp
 from somart.asgi.messages import is_local, messages_of, path_of, request_of
-from somart.core.http.message import RequestRejected, Response
+from somart.core.http.messages.message import RequestRejected, Response
 
 
 def scope(path: str = "/", **more: Any) -> dict[str, Any]:

@@ -8,9 +8,9 @@ from contextlib import ExitStack
 import pytest
 import trio
 
-from somart.core.http.batch_listener import BATCH
-from somart.core.http.limits import ServeLimits
-from somart.core.http.server import HttpServer
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers.batch_listener import BATCH
+from somart.core.http.servers.server import HttpServer
 from somart.postgres.workers.channel import HTTP, send_socket, socket_pair
 from somart.postgres.workers.worker import Worker
 from tests.runtime.http.serve_cells import run, serving

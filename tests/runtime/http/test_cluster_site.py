@@ -24,9 +24,9 @@ from somart.cluster.membership.member_table import (
     first_record,
 )
 from somart.core.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
-from somart.core.http.application import SiteOptions
-from somart.core.http.message import Request, Response
-from somart.core.http.response_builder import error_reply
+from somart.core.http.messages.message import Request, Response
+from somart.core.http.routes.response_builder import error_reply
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.runtime.http.serve_cells import PROGRAM, run, serving

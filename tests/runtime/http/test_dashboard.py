@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-from somac.cli.dashboard_proofs import evidence_of
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.dashboard_proofs import evidence_of
 from somart.core.operations.dashboard.page import dashboard_page
 from somart.core.txn.program import ProgramSpec
 

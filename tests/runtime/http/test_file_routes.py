@@ -12,7 +12,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
-from somart.core.http.file_response import byte_range
+from somart.core.http.routes.file_response import byte_range
 
 MANIFEST = '[package]\nname = "app"\nedition = "2028"\n'
 ALBUM = """cell type Upload { photos: List<File>, cover: File?, title: String }

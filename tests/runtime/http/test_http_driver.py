@@ -11,9 +11,9 @@ import pytest
 import trio
 import trio.testing
 
-from somart.core.http import socket_streams
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import ServeLimits
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers import socket_streams
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from tests.runtime.http.serve_cells import Client, Harness, opening_of_a_bus, run, serving
 
@@ -313,7 +313,7 @@ def test_health_ready_and_status_page() -> None:
 
 def test_the_dashboard_is_local_only() -> None:
     async def test() -> None:
-        from somart.core.http.message import Request
+        from somart.core.http.messages.message import Request
 
         async with serving() as server:
             assert (

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.core.http.limits import ServeLimits
-from somart.core.http.request_parser import RequestParser
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.messages.request_parser import RequestParser
 from tests.runtime.http.serve_cells import opening_of_a_bus
 
 HOST = b"Host: here\r\n"

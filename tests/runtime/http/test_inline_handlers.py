@@ -14,10 +14,10 @@ from somart import StandaloneEngine
 from somart.core.backends.sqlite.database import Changes, Database, storage_error
 from somart.core.base import limits
 from somart.core.context import trace_context
-from somart.core.http import server as http
-from somart.core.http import socket_poller
-from somart.core.http.limits import ServeLimits
-from somart.core.http.message import Request
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.messages.message import Request
+from somart.core.http.servers import server as http
+from somart.core.http.servers import socket_poller
 from somart.core.operations.access_log import ServerLog
 from somart.core.storage.interface import Conflict
 from tests.runtime.http.serve_cells import Client, Harness, run, serving
@@ -28,7 +28,7 @@ CLIENTS = 20
 @pytest.fixture(autouse=True)
 def local_socket_pairs(monkeypatch):
     """A socket pair has no address, so its client would count as remote."""
-    monkeypatch.setattr("somart.core.http.socket_streams._is_loopback", lambda _: True)
+    monkeypatch.setattr("somart.core.http.servers.socket_streams._is_loopback", lambda _: True)
 
 
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"

@@ -11,9 +11,9 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from somart.core.http.limits import ServeLimits
-from somart.core.http.listener_drain import block_new_connections
-from somart.core.http.server import HttpServer
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers.listener_drain import block_new_connections
+from somart.core.http.servers.server import HttpServer
 from tests.runtime.http.serve_cells import run, serving
 
 SYN_SENT = b"\x02"  # of TCP_INFO's first field
@@ -47,7 +47,7 @@ def test_new_connections_are_refused_and_existing_ones_stay() -> None:
 
 
 def test_draining_works_without_socket_filters(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.core.http.listener_drain.IS_LINUX", False)
+    monkeypatch.setattr("somart.core.http.servers.listener_drain.IS_LINUX", False)
     with socket.socket() as listener:
         assert not block_new_connections(listener)
     monkeypatch.undo()

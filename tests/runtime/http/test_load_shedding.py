@@ -14,7 +14,7 @@ from somac.manifest import Manifest
 from somart import SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor import call_queue
-from somart.core.http.limits import ServeLimits
+from somart.core.http.messages.limits import ServeLimits
 from tests.runtime.http.serve_cells import Harness, run, serving
 
 SOURCE = """cell App {
@@ -46,7 +46,7 @@ class SlowDisk(StandaloneEngine):
 def sockets(monkeypatch, request):
     monkeypatch.setattr(Harness, "transport", "sockets")
     if not request.param:
-        monkeypatch.setattr("somart.core.http.server.make_poller", lambda _: None)
+        monkeypatch.setattr("somart.core.http.servers.server.make_poller", lambda _: None)
 
 
 async def crowd(server, handler):

@@ -10,7 +10,7 @@ from prometheus_client.openmetrics import parser as open_parser
 
 from somart.core.base.metrics import COUNTER, MetricFamily, MetricSample
 from somart.core.context.call_context import CallContext
-from somart.core.http.application import SiteOptions
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.prometheus import exposition
 from tests.runtime.http.serve_cells import run, serving
 

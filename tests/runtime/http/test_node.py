@@ -17,7 +17,7 @@ import pytest
 
 from somart import ProgramSpec
 from somart.core.base.version import VERSION
-from somart.core.http.application import served_cell
+from somart.core.http.servers.application import served_cell
 from somart.core.node.options import make_parser, options_of
 from somart.core.node.process import main
 from tests.support import forked

@@ -13,9 +13,9 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.http.application import SiteOptions
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.credentials import credentials_of
+from somart.core.http.servers.application import SiteOptions
 from somart.core.jobs.dispatcher import JobDispatcher
 from tests.runtime.http.serve_cells import Client, Harness, run, serving
 

@@ -15,7 +15,7 @@ from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.errors import READ_LIMIT
-from somart.core.http.application import SiteOptions
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from tests.runtime.http.serve_cells import run, serving
 

@@ -21,9 +21,9 @@ from somart import (
     ops,
     std,
 )
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import ServeLimits
-from somart.core.http.server import HttpServer
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers.application import SiteOptions
+from somart.core.http.servers.server import HttpServer
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 

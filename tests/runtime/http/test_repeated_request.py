@@ -1,6 +1,6 @@
 """A request that reuses the head of the previous one skips its constructor."""
 
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 
 
 def test_it_starts_with_the_fields_of_a_new_request(monkeypatch):

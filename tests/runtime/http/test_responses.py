@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart.core.errors import SomaError
-from somart.core.http.message import DateHeader, Request, Response, encode
-from somart.core.http.response_builder import error_reply, reply
+from somart.core.http.messages.message import DateHeader, Request, Response, encode
+from somart.core.http.routes.response_builder import error_reply, reply
 from somart.core.std import html, redirect, response, sse
 from somart.core.values import Variant
 

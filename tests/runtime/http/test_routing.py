@@ -13,9 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart.core.errors import SomaError
-from somart.core.http.body_parsing import parse_json_body
-from somart.core.http.message import Request, RequestRejected, Response
-from somart.core.http.routing import HandlerCall, Router, StaticFile, SystemPage
+from somart.core.http.messages.body_parsing import parse_json_body
+from somart.core.http.messages.message import Request, RequestRejected, Response
+from somart.core.http.routes.routing import HandlerCall, Router, StaticFile, SystemPage
 from somart.core.model.program_spec import HandlerInfo
 from somart.core.validation.dispatcher import visible_handlers
 from somart.core.validation.handler_signature import ValidationError

@@ -25,9 +25,9 @@ from wsproto.events import (
 
 from somart import Cell, ProgramSpec, Value, handler
 from somart.core.context import trace_context
-from somart.core.http.application import SiteOptions
-from somart.core.http.limits import ServeLimits
-from somart.core.http.websocket import SocketServer
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.servers.application import SiteOptions
+from somart.core.http.servers.websocket import SocketServer
 from tests.runtime.http.serve_cells import Harness, run, serving
 
 

@@ -4,8 +4,8 @@ from functools import partial
 
 import trio
 
-from somac.cli.export import export_data
-from somac.cli.import_data import _send
+from somac.cli.data_commands.export import export_data
+from somac.cli.data_commands.import_data import _send
 from somac.data.import_options import ImportOptions
 from somac.data.importer import Importer
 from somart import App

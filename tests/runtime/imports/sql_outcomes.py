@@ -18,7 +18,7 @@ import apsw
 import psycopg
 
 from somac.cli import run_command
-from somac.cli.export import compiled_program
+from somac.cli.data_commands.export import compiled_program
 from somart import SomaError
 from somart.embedded import open_app
 from tests.runtime.imports.adopted_projects import connect

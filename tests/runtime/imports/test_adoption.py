@@ -6,7 +6,7 @@ from hashlib import pbkdf2_hmac
 import pytest
 
 from somac.cli import run_command
-from somac.cli.export import compiled_program
+from somac.cli.data_commands.export import compiled_program
 from somart import SomaError
 from somart.core.base import limits
 from somart.embedded import open_app

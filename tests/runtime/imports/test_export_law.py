@@ -11,7 +11,7 @@ from uuid import UUID
 import pytest
 
 from somac.cli import run_command
-from somac.cli.export import ExportOptions, export_data, output_of
+from somac.cli.data_commands.export import ExportOptions, export_data, output_of
 from somac.data.sql.snapshot import open_snapshot
 from tests.runtime.imports.adopted_projects import connect, create_project, execute
 from tests.runtime.imports.import_service import Service

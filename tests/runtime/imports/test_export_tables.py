@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from somac.cli import run_command
-from somac.cli.export import ExportOptions, export_data, output_of
+from somac.cli.data_commands.export import ExportOptions, export_data, output_of
 from somart.core.values import Variant
 from tests.runtime.imports.adopted_projects import connect, execute
 from tests.runtime.imports.import_service import Service
@@ -194,7 +194,7 @@ KILLED = """
 import os, sys, apsw, psycopg
 from pathlib import Path
 from somac.cli import run_command
-from somac.cli.export import ExportOptions, export_data, output_of
+from somac.cli.data_commands.export import ExportOptions, export_data, output_of
 
 def kill_at(statement):
     if str(statement).lower().startswith(("analyze", 'insert into main."shop_likes')):

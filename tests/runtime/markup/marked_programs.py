@@ -12,7 +12,7 @@ from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
-from somart.core.http.response_builder import reply
+from somart.core.http.routes.response_builder import reply
 
 
 def codes(text: str, edition: str | None = LATEST) -> list[str]:

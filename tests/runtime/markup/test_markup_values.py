@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import pytest
 
 from somart.core.errors import SomaError
-from somart.core.http.response_builder import error_reply
+from somart.core.http.routes.response_builder import error_reply
 from somart.core.values.debug_format import debug
 from somart.core.values.from_python import to_python
 from somart.core.values.json_codec import json_or_text

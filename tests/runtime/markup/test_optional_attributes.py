@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from somac.frontend import nodes as n
-from somac.resolve.html_contexts import read_template
+from somac.resolve.web.html_contexts import read_template
 from somac.typecheck.checked_constant import _escaped
 from tests.runtime.markup.marked_programs import app_of, codes
 from tests.runtime.markup.test_no_value_makes_a_tag import PIECES, Shape

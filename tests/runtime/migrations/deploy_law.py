@@ -17,11 +17,11 @@ from random import Random
 
 import pytest
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.data.deploy_plan import Deployed, plan_of
 from somac.data.migration_check import compare, versions_of
 from somart.core.base import limits
-from somart.core.txn.file_store import CHUNK_BYTES
+from somart.core.txn.slots.file_store import CHUNK_BYTES
 from tests.runtime.migrations.deployments import SIZES, Deployment, request, wait_for
 from tests.runtime.migrations.version_pairs import (
     LIBRARY,

@@ -17,7 +17,7 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
-from somac.cli.compile_pipeline import compile_modules, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_modules, read_runnable
 from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, Verdict
 from tests.runtime.migrations.deployments import PATIENCE_SECONDS, SIZES, request, wait_for
 from tests.runtime.migrations.version_histories import CHANGES, Team, first_rows, script_of

@@ -13,7 +13,7 @@ from threading import Timer
 
 import trio
 
-from somac.cli.serve import serve_parser
+from somac.cli.run_commands.serve import serve_parser
 from somart.core.base import limits
 from somart.core.executor.app import configured
 from somart.core.migrations.backfill import Backfill

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from somac.check.passes import check
-from somac.cli.compile_pipeline import read
+from somac.cli.pipeline.compile_pipeline import read
 from somac.codegen import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity

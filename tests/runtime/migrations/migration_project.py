@@ -10,7 +10,7 @@ import trio
 
 from somac.check import check
 from somac.cli import run_command
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.frontend.diagnostics import Severity
 from somac.load import load
 from somac.manifest import Manifest

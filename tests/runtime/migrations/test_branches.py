@@ -11,8 +11,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from somac.cli import compile_pipeline
-from somac.cli.migrate_baseline import read_version
+from somac.cli.data_commands.migrate_baseline import read_version
+from somac.cli.pipeline import compile_pipeline
 from somac.data.schema_entries import schema_from
 from somac.data.schema_file import read_schema_file
 from somart import App

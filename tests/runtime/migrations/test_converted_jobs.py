@@ -10,7 +10,7 @@ from somart.core.jobs.job_admin import retry_jobs
 from somart.core.model.migration_spec import MigrationSpec
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
-from somart.core.txn.job_outbox import ATTEMPT, decode_job, ledger_key
+from somart.core.txn.outbox.job_outbox import ATTEMPT, decode_job, ledger_key
 from somart.testing import TestApp
 from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
 from tests.runtime.migrations.deployments import SIZES, Deployment, request, wait_for

@@ -13,7 +13,7 @@ from somart.core.migrations import runner
 from somart.core.node import startup
 from somart.core.schema import access, comparison, file_changes, type_changes
 from somart.core.schema.withdrawn import Leftovers
-from somart.core.txn.file_store import FileStore
+from somart.core.txn.slots.file_store import FileStore
 from somart.core.txn.stored_callers import StoredCallers
 from somart.core.validation import codecs
 from tests.runtime.migrations import deployments

@@ -12,9 +12,9 @@ from somart import SomaError
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.core.errors import UNAVAILABLE
-from somart.core.executor.admin.node_overview import deploy_status, state_of
 from somart.core.executor.deploy_link import Peer
 from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.operations.status.node_overview import deploy_status, state_of
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.grace_period import GracePeriod
 from somart.core.schema.validation import Validation

@@ -7,7 +7,7 @@ from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base import limits
 from somart.core.executor.app import App
-from somart.core.http.application import SiteOptions
+from somart.core.http.servers.application import SiteOptions
 from somart.core.node.lifespan import app_lifespan
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site

@@ -8,8 +8,8 @@ from functools import partial
 
 import pytest
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-from somac.cli.file_watcher import FileWatcher
+from somac.cli.base.file_watcher import FileWatcher
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.codegen import generate
 from somac.load import load
 from somac.lsp.code_actions import occurrence_at, rename_everywhere
@@ -312,7 +312,7 @@ def test_snapshots_are_no_part_of_the_program(bills):
 
 
 def test_the_tools_notice_a_new_file_and_leave_it_as_it_is(bills, monkeypatch):
-    monkeypatch.setattr("somac.cli.file_watcher.POLL_SECONDS", 0)
+    monkeypatch.setattr("somac.cli.base.file_watcher.POLL_SECONDS", 0)
     bills.release(NO_NOTE)
     bills.edit({"cents: Int": "cents: String"})
     watcher = FileWatcher(load(bills.main))

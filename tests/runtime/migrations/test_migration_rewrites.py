@@ -12,7 +12,7 @@ from somart import SomaError
 from somart.core.executor.job_binding import arguments_for
 from somart.core.schema.start import check_schema, check_schema_blocking
 from somart.core.storage.hints import pages
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 from tests.backends.stores.engine_hosts import Calls, of_three, on_disk, on_postgres
 from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of
 from tests.runtime.migrations.test_migration_features import CENTS, TIMES, shop

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from somac.cli.migrate_baseline import read_version
+from somac.cli.data_commands.migrate_baseline import read_version
 from somac.data.missing_migrations import Previous
 from somart.core.base import limits
 from somart.core.schema.model import schema_of

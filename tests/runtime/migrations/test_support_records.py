@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from somart.core.base import limits
-from somart.core.executor.support.masking import MASK, mask
+from somart.core.executor.audit.masking import MASK, mask
 from somart.core.operations.dashboard.support_api import Operator, respond
 from somart.core.schema.start import check_schema_blocking
 from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, stored

@@ -15,7 +15,7 @@ def backend(request, tmp_path):
 @pytest.fixture
 def straight_runs(monkeypatch):
     """The handler of each run in straight-line code, and whether its result needed no check."""
-    from somart.core.txn.snapshots import Snapshot
+    from somart.core.txn.slots.snapshots import Snapshot
     from somart.core.txn.transaction import CURRENT
 
     runs, clear = [], Snapshot.clear

@@ -2,9 +2,9 @@
 
 import re
 
+from somac.codegen.analysis.proved_results import ResultProofs
 from somac.codegen.lowering.straight_line import SNAPSHOT, StraightLineLowering
-from somac.codegen.proved_results import ResultProofs
-from somac.codegen.py_expr import PyExpr
+from somac.codegen.python.py_expr import PyExpr
 
 
 def _with_text(method, pattern, replacement):

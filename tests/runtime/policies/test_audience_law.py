@@ -13,7 +13,7 @@ import trio
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
-from somart.core.http.progress_follower import ProgressFollower
+from somart.core.http.servers.progress_follower import ProgressFollower
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.policies import (
     claim_digests,

@@ -103,7 +103,7 @@ def confirmed(monkeypatch):
     runs, confirm = [], StatementReader.confirm
     monkeypatch.setattr(StatementReader, "confirm", lambda *args: runs.append(confirm(*args)))
     monkeypatch.setattr(  # it would delete the expired rows
-        "somart.postgres.store.maintenance.Maintenance.run", idle
+        "somart.postgres.store.administration.maintenance.Maintenance.run", idle
     )
     return runs
 

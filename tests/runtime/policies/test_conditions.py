@@ -5,7 +5,7 @@ import io
 import pytest
 
 from somac.check import check
-from somac.frontend.absent_callers import has_policy_copy
+from somac.frontend.declarations.absent_callers import has_policy_copy
 from somac.load import load
 from somac.lsp.documents import analyze_document
 from somac.manifest import Manifest

@@ -7,7 +7,7 @@ import trio
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """

@@ -8,8 +8,8 @@ import trio
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.executor.app import App
-from somart.core.http.message import Request
-from somart.core.http.websocket import SocketAccess
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.websocket import SocketAccess
 from somart.core.policies.slot_policy import Denial, Forbidden
 from somart.core.storage.value_codec import encode
 from somart.core.txn.event_hub import Event

@@ -10,7 +10,7 @@ from somart.core.context.call_context import SYSTEM, Identity, fields_of
 from somart.core.executor.app import App
 from somart.core.policies.registry import Policies
 from somart.core.policies.rights import current_caller
-from somart.core.txn import job_status
+from somart.core.txn.outbox import job_status
 from somart.testing import TestApp
 from tests.runtime.policies.policy_programs import Service
 from tests.runtime.policies.test_audience_law import running

@@ -8,7 +8,7 @@ from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.executor.workflow_jobs import failing_jobs
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.job_admin import hand_over_run, retry_run
-from somart.core.txn.job_failures import LOST_ACCESS
+from somart.core.txn.outbox.job_failures import LOST_ACCESS
 from tests.runtime.rules.rule_backends import BACKENDS
 
 pytestmark = pytest.mark.slow

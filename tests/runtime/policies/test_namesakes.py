@@ -5,7 +5,7 @@ import random
 import pytest
 
 from somart.core.context.call_context import JobAudience
-from somart.core.http.idempotency import purged_record
+from somart.core.http.access.idempotency import purged_record
 from somart.core.policies.claim_digests import ClaimDigests
 from somart.testing import TestApp
 from tests.runtime.auth.served_programs import Served

@@ -19,12 +19,13 @@ from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scop
 from somart.core.queries import execution, policies
 from somart.core.storage.index_ranges import IndexRange
 from somart.core.storage.rows import TableEntry
-from somart.core.txn.slot import Slot
+from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT
 from somart.core.values import search_words
-from somart.postgres.store import index_maintenance, narrowed_ranges
-from somart.postgres.store.index_maintenance import IndexMaintenance
-from somart.postgres.store.maintenance import Maintenance
+from somart.postgres.store.administration import index_maintenance
+from somart.postgres.store.administration.index_maintenance import IndexMaintenance
+from somart.postgres.store.administration.maintenance import Maintenance
+from somart.postgres.store.cached import narrowed_ranges
 from tests.runtime.policies.read_programs import naive
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.runtime.schema.schema_programs import compiled

@@ -7,8 +7,8 @@ import trio
 
 from somart import SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity
-from somart.core.http.response_builder import body_of
-from somart.core.http.result_encoding import encoding_result
+from somart.core.http.routes.response_builder import body_of
+from somart.core.http.routes.result_encoding import encoding_result
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.core.values import Variant

@@ -15,19 +15,19 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.cli.compile_pipeline import read
+from somac.cli.pipeline.compile_pipeline import read
 from somac.explore import SearchBudget, explore
 from somac.explore.access_search import find_faults
 from somac.frontend.diagnostics import Severity
 from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.prove import prove
-from somac.prove.prover import Prover
+from somac.prove.goals.prover import Prover
 from somac.reports.policy_verdicts import policy_verdicts
-from somac.resolve.absence_checks import AbsenceCheck, HiddenRead
-from somac.resolve.policies import policies_of
-from somac.resolve.policy_gaps import PolicyGaps
-from somac.resolve.rights import rights_of
+from somac.resolve.access.absence_checks import AbsenceCheck, HiddenRead
+from somac.resolve.access.policies import policies_of
+from somac.resolve.access.policy_gaps import PolicyGaps
+from somac.resolve.access.rights import rights_of
 from tests.runtime.policies.policy_programs import CONDUIT, ROOMS
 from tests.runtime.policies.test_removed_checks import ROOM_CHECKS
 

@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from somac.cli import run_command
-from somac.resolve.python_modules import find_module
+from somac.resolve.code.python_modules import find_module
 from somart.core.errors import SomaError
 from somart.core.txn.replay_recording import Recording
 from tests.runtime.python.python_programs import Open

@@ -8,8 +8,8 @@ from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
-from somac.prove.program_model import ProgramModel
-from somac.prove.solver import Solver
+from somac.prove.goals.program_model import ProgramModel
+from somac.prove.smt.solver import Solver
 from somart import App, SomaError
 from somart.core.jobs.transactions import transact
 from somart.core.txn.transaction import CURRENT, fetched

@@ -12,8 +12,8 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import SomaError
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.jobs.transactions import transact
+from somart.core.operations.status.node_overview import state_of
 from somart.core.rules.status import Status, advance
 from somart.core.txn.transaction import CURRENT, drive
 from tests.runtime.rules.rule_backends import BACKENDS

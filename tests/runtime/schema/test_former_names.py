@@ -13,7 +13,7 @@ from somart.core.base.editions import LATEST
 from somart.core.bus.program_fingerprint import digests_of
 from somart.core.errors import SomaError
 from somart.core.executor.job_binding import arguments_for, find_handler
-from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.outbox.job_outbox import decode_job
 from somart.core.validation.handler_signature import ContractRegistry
 from tests.runtime.schema.schema_programs import changed, compiled, started
 from tests.support.module_printer import print_module

@@ -5,8 +5,8 @@ from functools import cache
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.builtins import BUILTINS, Effect, Items, items_of, parse_row
-from somac.frontend.constant_evaluator import NotConstant, evaluate
+from somac.frontend.catalogue.builtins import BUILTINS, Effect, Items, items_of, parse_row
+from somac.frontend.expansion.constant_evaluator import NotConstant, evaluate
 from somac.frontend.program import handlers_of
 from somac.load import load_text
 from somac.manifest import Manifest

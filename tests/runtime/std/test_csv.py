@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.core.std.csv_reader import decode_csv
+from somart.core.std.csv.csv_reader import decode_csv
 
 ROWS = [{"name": "Müller, A.", "zip": "01234", "n": 5}, {"name": "two\nlines", "zip": "", "n": 1.5}]
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from somart import std
 from somart.core.errors import SomaError
-from somart.core.txn.job_due_time import due_at
+from somart.core.txn.outbox.job_due_time import due_at
 from somart.core.values.dates import parse_date, parse_datetime
 
 BERLIN = "Europe/Berlin"

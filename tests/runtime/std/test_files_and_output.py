@@ -12,7 +12,7 @@ import trio.testing
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.frontend.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, suggest
+from somac.frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, suggest
 from somart import std
 from somart.core.errors import SomaError
 from somart.core.std import native

@@ -4,7 +4,7 @@ from typing import NoReturn
 
 import pytest
 
-from somac.frontend.builtins import BUILTINS
+from somac.frontend.catalogue.builtins import BUILTINS
 from somart import std
 
 UNCERTAIN = [name for name, builtin in BUILTINS.items() if not builtin.result]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime
+from datetime import UTC, datetime
 
 import pytest
 from hypothesis import given, settings
@@ -55,7 +55,7 @@ def test_a_day_begins_at_midnight_of_its_zone() -> None:
 @given(st.datetimes(datetime(1, 1, 2), datetime(9999, 12, 30)), st.sampled_from(["UTC", "-03:30"]))
 @settings(deadline=None)
 def test_formatted_times_round_trip(at: datetime, zone: str) -> None:
-    instant = milliseconds(at.replace(tzinfo=std.time_format.UTC))
+    instant = milliseconds(at.replace(tzinfo=UTC))
     assert std.parse_time(std.format_time(instant, zone)) == instant
 
 

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from somart import SomaError, ops, std
-from somart.core.http.response_builder import error_reply
+from somart.core.http.routes.response_builder import error_reply
 from somart.core.model.row_fields import FieldSort, sort_rows
 from somart.core.queries.aggregates import Aggregate
 from somart.core.storage.index_keys import is_numeral

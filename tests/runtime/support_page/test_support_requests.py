@@ -6,7 +6,7 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from somart.core.executor.support.masking import MASK
+from somart.core.executor.audit.masking import MASK
 from tests.runtime.support_page.helpdesk import SOURCE, Helpdesk, soma
 
 pytestmark = pytest.mark.slow

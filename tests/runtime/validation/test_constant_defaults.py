@@ -9,8 +9,8 @@ from somac.check import check
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.meaning import condition_digest
-from somac.resolve.name_resolution import resolve
+from somac.resolve.code.name_resolution import resolve
+from somac.resolve.stored.meaning import condition_digest
 from somart import App
 from tests.runtime.validation.wire_programs import Service
 

@@ -9,8 +9,8 @@ import pytest
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
 
-from somac.cli.compile_cache import load_compiled
-from somac.cli.handler_selection import choose_call
+from somac.cli.pipeline.compile_cache import load_compiled
+from somac.cli.run_commands.handler_selection import choose_call
 from somac.load import load_text
 from somart.core.validation.dispatcher import Dispatcher, Principal
 from somart.core.values.json_codec import to_json

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from somart.core.std import format_time
-from somart.core.std.dates import add_time
+from somart.core.std.times.dates import add_time
 from somart.core.storage.index_keys import encode_value
 from somart.core.values.dates import datetime_text, parse_datetime
 from somart.embedded import open_app

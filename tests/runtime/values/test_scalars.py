@@ -9,7 +9,7 @@ import pytest
 
 from somac.check import check
 from somac.codegen import generate, load_in_memory
-from somac.explore.trace_step import nth_uuid
+from somac.explore.model.trace_step import nth_uuid
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine, ops

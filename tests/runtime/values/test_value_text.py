@@ -215,7 +215,7 @@ def test_equality_is_reflexive_and_never_fails(v: Any) -> None:
 def test_dates_agree_with_the_calendar(days: int) -> None:
     from datetime import date
 
-    from somart.core.std.clock import civil_date
+    from somart.core.std.times.clock import civil_date
 
     ordinal = days % 3_000_000 + 1
     expected = date.fromordinal(ordinal)

@@ -5,7 +5,7 @@ from math import gcd
 import pytest
 
 from somac.check import check
-from somac.typecheck.sequential_types import SequentialTypes
+from somac.typecheck.rules.sequential_types import SequentialTypes
 from somac.workflows.stored_variables import StoredVariables
 from tests.runtime.migrations.migration_programs import loaded, spec_of
 from tests.runtime.workflows import workflow_trial

@@ -8,12 +8,12 @@ from typing import Any
 
 import trio
 
-from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App
-from somart.core.http.application import SiteOptions, served_cell
-from somart.core.http.asgi_adapter import Application, HostedResponse
-from somart.core.http.message import Request, Response
+from somart.core.http.messages.message import Request, Response
+from somart.core.http.servers.application import SiteOptions, served_cell
+from somart.core.http.servers.asgi_adapter import Application, HostedResponse
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 

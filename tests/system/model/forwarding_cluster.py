@@ -10,8 +10,8 @@ from io import StringIO
 import pytest
 import trio
 
-from somart.core.http.application import SiteOptions
-from somart.core.http.message import Request
+from somart.core.http.messages.message import Request
+from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.backends.postgres import lossy_peers

@@ -22,9 +22,9 @@ from somart.core.executor.transaction_loop import TransactionLoop
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.timers import run_timers
 from somart.core.node.database_url import DatabaseUrl
-from somart.core.std import clock
+from somart.core.std.times import clock
 from somart.postgres.database_node import DatabaseNode, DatabaseSettings
-from somart.postgres.store.feed import DatabaseClock
+from somart.postgres.store.commits.feed import DatabaseClock
 from tests.backends.etcd.etcd_apps import until
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.support.postgres import PostgresServer, database_name, url_of

@@ -13,7 +13,7 @@ from somart import App
 from somart.cluster.online_backup import member_backup
 from somart.core.backends.backup_file import BackupReader
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.std.clock import ClockOverride
+from somart.core.std.times.clock import ClockOverride
 from somart.standalone.backup import standalone_backup
 from somart.standalone.restore import restore
 from tests.system.model.history_recorder import OK, final_state

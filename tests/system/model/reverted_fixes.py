@@ -8,8 +8,8 @@ from typing import NamedTuple
 import pytest
 
 from somac.check import passes
-from somac.cli import upgrade
-from somac.resolve import routes
+from somac.cli.source_commands import upgrade
+from somac.resolve.annotations import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.strong import transactions
 from somart.cluster.strong.local_half import LocalHalves
@@ -22,11 +22,13 @@ from somart.core.jobs.served_ticks import ServedTicks
 from somart.core.jobs.state_timeouts import StateTimeout
 from somart.core.jobs.transactions import resolved
 from somart.core.storage.interface import KeyRange
-from somart.core.txn import cell, entity_state_machine, job_outbox
-from somart.core.txn.arrivals import arrival_key
-from somart.core.txn.caught_failures import result_of
-from somart.core.txn.slot import Slot
-from somart.core.txn.slot_rows import SlotRows
+from somart.core.txn import cell
+from somart.core.txn.machines import entity_state_machine
+from somart.core.txn.machines.arrivals import arrival_key
+from somart.core.txn.outbox import job_outbox
+from somart.core.txn.outcomes.caught_failures import result_of
+from somart.core.txn.slots.slot import Slot
+from somart.core.txn.slots.slot_rows import SlotRows
 from somart.core.txn.transaction import CURRENT
 from somart.core.workflows import workflow
 from tests.system.model.laws.entry_points import EntryPointTrial

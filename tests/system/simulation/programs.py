@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
-from somac.cli.simulate import entry_points
+from somac.cli.verify_commands.simulate import entry_points
 from somac.codegen import generate, load_in_memory
 from somac.load import load
 from somac.manifest import load_manifest

@@ -11,11 +11,11 @@ import trio.testing
 
 from somart import App
 from somart.core.base import limits
-from somart.core.executor.admin.node_overview import state_of
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.job_admin import drop, list_jobs
 from somart.core.jobs.timers import run_timers
+from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.hints import hinted
 from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.system.simulation.programs import compiled

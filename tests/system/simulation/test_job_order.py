@@ -24,8 +24,8 @@ from somart.core.jobs import dispatcher
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.core.storage.rows import TableEntry
-from somart.core.txn.job_order import JobSequencer
-from somart.core.txn.job_ranks import POSITION
+from somart.core.txn.outbox.job_order import JobSequencer
+from somart.core.txn.outbox.job_ranks import POSITION
 from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.system.simulation.remote_database import RemoteDatabase

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from somart.cluster.raft.service import ServiceConfig
 from somart.core.jobs.leader_schedule import CATCH_UP_MS
 from somart.core.jobs.timers import TICK
-from somart.core.std.clock import ClockOverride
+from somart.core.std.times.clock import ClockOverride
 from somart.core.values import Value
 from somart.sim.client_operations import UNKNOWN
 from somart.sim.cluster_node import SimulatedMember

@@ -10,9 +10,9 @@ from ...model.workflow_spec import is_generated
 from ...storage.interface import TRANSIENT, Reader
 from ...storage.rows import Key, TableEntry
 from ...txn.cell import Cell
-from ...txn.int_slot import CANONICAL_INT
 from ...txn.owner import SlotSpec
-from ...txn.slot import Slot
+from ...txn.slots.int_slot import CANONICAL_INT
+from ...txn.slots.slot import Slot
 from ...values import Value, Variant, text
 from ...values.json_codec import parse_if_json, to_json
 from .masking import MASK, is_secret_name, mask

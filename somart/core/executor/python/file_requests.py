@@ -6,7 +6,7 @@ from functools import partial
 from typing import cast
 
 from ...base import limits
-from ...txn.file_store import with_contents_async
+from ...txn.slots.file_store import with_contents_async
 from ...txn.transaction import CURRENT
 from ...values import Value, Variant
 from ...values.file_references import FileReference, reference_of, replace_contents

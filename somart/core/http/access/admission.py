@@ -9,28 +9,28 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..errors import SomaError, error_status
-from ..executor.call_queue import CallQueue
-from ..executor.transaction_loop import Body, memory_only
-from ..model.program_spec import HandlerInfo
-from ..txn.sessions import CURRENT_SESSIONS, Session
-from ..txn.transaction import CURRENT, NeedsTask, Transaction, fetched
-from ..validation.claims import claims_codec
-from ..validation.handler_signature import ValidationError
-from ..validation.request_type import with_request
-from ..values import Value, text
-from .auth.credential_sources import authenticating_handlers
-from .auth.credentials import Credentials
+from ...errors import SomaError, error_status
+from ...executor.call_queue import CallQueue
+from ...executor.transaction_loop import Body, memory_only
+from ...model.program_spec import HandlerInfo
+from ...txn.sessions import CURRENT_SESSIONS, Session
+from ...txn.transaction import CURRENT, NeedsTask, Transaction, fetched
+from ...validation.claims import claims_codec
+from ...validation.handler_signature import ValidationError
+from ...validation.request_type import with_request
+from ...values import Value, text
+from ..auth.credential_sources import authenticating_handlers
+from ..auth.credentials import Credentials
+from ..messages.cors import CorsPolicy
+from ..messages.message import Request, RequestRejected
+from ..messages.trusted_proxies import TrustedProxies
+from ..routes.client_messages import client_message
+from ..routes.routing import GuardedRoute, HandlerCall, path_of
 from .authenticator import Authenticator, Caller
-from .client_messages import client_message
-from .cors import CorsPolicy
 from .handler_authentication import HandlerAuthentication
-from .message import Request, RequestRejected
-from .routing import GuardedRoute, HandlerCall, path_of
-from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 _CONFIRMATION: ContextVar[Confirmation | None] = ContextVar("somart_confirmation", default=None)
 

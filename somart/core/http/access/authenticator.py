@@ -17,25 +17,25 @@ from functools import partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from ..context.call_context import OPERATOR, READ_ONLY_OPERATOR
-from ..model.program_spec import HandlerInfo
-from ..storage.rows import TableEntry
-from ..txn.sessions import Session, SessionToken
-from ..txn.transaction import SESSION
-from ..validation.claims import typed_claims
-from ..validation.declared_types import Type
-from ..validation.dispatcher import ROLE, SIGNATURE, Principal, denial
-from ..validation.mismatch import TypeMismatch
-from ..validation.request_type import HTTP
-from ..values import Value
-from ..values.json_codec import parse_json
-from .auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler, session_cookie_name
-from .auth.credentials import Credentials
-from .cors import CorsPolicy
-from .message import Caller as Caller
-from .message import Headers, Request, RequestRejected, Response, TokenIdentity
-from .request_value import cookies_of, value_of
-from .trusted_proxies import TrustedProxies
+from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR
+from ...model.program_spec import HandlerInfo
+from ...storage.rows import TableEntry
+from ...txn.sessions import Session, SessionToken
+from ...txn.transaction import SESSION
+from ...validation.claims import typed_claims
+from ...validation.declared_types import Type
+from ...validation.dispatcher import ROLE, SIGNATURE, Principal, denial
+from ...validation.mismatch import TypeMismatch
+from ...validation.request_type import HTTP
+from ...values import Value
+from ...values.json_codec import parse_json
+from ..auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler, session_cookie_name
+from ..auth.credentials import Credentials
+from ..messages.cors import CorsPolicy
+from ..messages.message import Caller as Caller
+from ..messages.message import Headers, Request, RequestRejected, Response, TokenIdentity
+from ..messages.trusted_proxies import TrustedProxies
+from ..routes.request_value import cookies_of, value_of
 
 _READING = frozenset({"GET", "HEAD"})
 _OWN_PAGES = frozenset({b"same-origin", b"none"})

@@ -6,26 +6,26 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..base import limits
-from ..context.access_checks import CHECKED_PASSWORDS, assigned
-from ..context.call_context import SYSTEM, call_scope
-from ..errors import type_error
-from ..executor.call_queue import CallQueue, Overloaded, Permit
-from ..executor.transaction_loop import memory_only
-from ..model.program_spec import HandlerInfo
-from ..validation.claims import wire_claims
-from ..validation.mismatch import TypeMismatch
-from ..validation.request_type import with_request
-from ..values import Value
-from .auth.credential_sources import COOKIE, REQUEST, AuthenticatingHandler
+from ...base import limits
+from ...context.access_checks import CHECKED_PASSWORDS, assigned
+from ...context.call_context import SYSTEM, call_scope
+from ...errors import type_error
+from ...executor.call_queue import CallQueue, Overloaded, Permit
+from ...executor.transaction_loop import memory_only
+from ...model.program_spec import HandlerInfo
+from ...validation.claims import wire_claims
+from ...validation.mismatch import TypeMismatch
+from ...validation.request_type import with_request
+from ...values import Value
+from ..auth.credential_sources import COOKIE, REQUEST, AuthenticatingHandler
+from ..messages.limits import DEFAULT_LIMITS
+from ..messages.message import Caller, Request
+from ..routes.dry_run import with_rollback
+from ..routes.routing import path_of
 from .authenticator import NOBODY, Authenticator
-from .dry_run import with_rollback
-from .limits import DEFAULT_LIMITS
-from .message import Caller, Request
-from .routing import path_of
 
 if TYPE_CHECKING:
-    from ..executor.app import App, BoundHandler
+    from ...executor.app import App, BoundHandler
 
 
 class HandlerAuthentication:

@@ -22,30 +22,30 @@ from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..backends.placement import ANSWERS, strong_tables_of
-from ..base.key_digest import key_digest
-from ..errors import SomaError
-from ..model.program_spec import HandlerInfo
-from ..model.slot_properties import SlotRules, rules_of
-from ..policies.claim_digests import are_alike
-from ..storage.fetching import gather
-from ..storage.interface import TableHandle
-from ..storage.rows import TableEntry
-from ..txn.sessions import Session
-from ..txn.transaction import CURRENT, SESSION, Transaction, fetched
-from ..validation.forms import Form
-from ..values import Value
-from ..values.file_references import reference_of
-from ..values.json_codec import to_json
+from ...backends.placement import ANSWERS, strong_tables_of
+from ...base.key_digest import key_digest
+from ...errors import SomaError
+from ...model.program_spec import HandlerInfo
+from ...model.slot_properties import SlotRules, rules_of
+from ...policies.claim_digests import are_alike
+from ...storage.fetching import gather
+from ...storage.interface import TableHandle
+from ...storage.rows import TableEntry
+from ...txn.sessions import Session
+from ...txn.transaction import CURRENT, SESSION, Transaction, fetched
+from ...validation.forms import Form
+from ...values import Value
+from ...values.file_references import reference_of
+from ...values.json_codec import to_json
+from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
+from ..routes.response_builder import reply
+from ..routes.streamed_body import StreamedResponse
 from .authenticator import Caller
-from .message import JSON_TYPE, Request, RequestRejected, Response
-from .response_builder import reply
-from .streamed_body import StreamedResponse
 
 if TYPE_CHECKING:
-    from ..policies.registry import Policies
-    from ..storage.interface import AnyStore, Store
-    from ..txn.program import ProgramSpec
+    from ...policies.registry import Policies
+    from ...storage.interface import AnyStore, Store
+    from ...txn.program import ProgramSpec
 
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"

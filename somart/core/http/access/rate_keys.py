@@ -9,12 +9,12 @@ from fractions import Fraction
 from ipaddress import IPv6Network
 from typing import TYPE_CHECKING
 
-from ..model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit
-from ..values import Value, text
-from ..values.file_references import described_text
+from ...model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit
+from ...values import Value, text
+from ...values.file_references import described_text
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 
 def counted_key(

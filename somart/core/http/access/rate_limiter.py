@@ -11,21 +11,21 @@ from weakref import WeakValueDictionary
 
 import trio
 
-from ..base import limits
-from ..errors import UNAVAILABLE, SomaError, error_status
-from ..executor.call_queue import Overloaded
-from ..executor.transaction_loop import lock_free, memory_only
-from ..model.program_spec import HandlerInfo
-from ..model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit, is_of_caller
-from ..txn.rate_counters import NO_RESERVATION, CounterId, Reservation, counter_id, refund, reserve
-from ..txn.transaction import CURRENT, fetched
-from ..validation.handler_signature import ValidationError
-from ..values import Value
-from .message import Caller, RequestRejected
+from ...base import limits
+from ...errors import UNAVAILABLE, SomaError, error_status
+from ...executor.call_queue import Overloaded
+from ...executor.transaction_loop import lock_free, memory_only
+from ...model.program_spec import HandlerInfo
+from ...model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit, is_of_caller
+from ...txn.rate_counters import NO_RESERVATION, CounterId, Reservation, counter_id, refund, reserve
+from ...txn.transaction import CURRENT, fetched
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ..messages.message import Caller, RequestRejected
 from .rate_keys import address_key, counted_key
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 T = TypeVar("T")
 

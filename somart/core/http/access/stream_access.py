@@ -6,16 +6,16 @@ from collections.abc import Awaitable, Callable
 
 import trio
 
-from ..base import limits
-from ..errors import SomaError
-from ..validation.handler_signature import ValidationError
-from ..values import Value
-from ..values.file_references import FileReference
-from .dry_run import GRANTED
-from .file_response import FileResponse
-from .message import RequestRejected, Response
-from .response_builder import error_reply, reply
-from .streamed_body import StreamedResponse
+from ...base import limits
+from ...errors import SomaError
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ...values.file_references import FileReference
+from ..messages.message import RequestRejected, Response
+from ..routes.dry_run import GRANTED
+from ..routes.file_response import FileResponse
+from ..routes.response_builder import error_reply, reply
+from ..routes.streamed_body import StreamedResponse
 
 _DENIED = (401, 403, 404)
 _NOT_ABOUT_ACCESS = (409, 429)

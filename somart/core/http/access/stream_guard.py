@@ -5,28 +5,28 @@ from __future__ import annotations
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from ..base.log_escaping import printable
-from ..context.call_context import call_scope
-from ..errors import SomaError
-from ..executor.transaction_loop import lock_free, memory_only
-from ..model.program_spec import HandlerInfo
-from ..txn.event_hub import Event
-from ..txn.transaction import Transaction
-from ..validation.handler_signature import ContractRegistry
-from ..validation.request_type import WEBSOCKET, with_request
-from ..values import Value
+from ...base.log_escaping import printable
+from ...context.call_context import call_scope
+from ...errors import SomaError
+from ...executor.transaction_loop import lock_free, memory_only
+from ...model.program_spec import HandlerInfo
+from ...txn.event_hub import Event
+from ...txn.transaction import Transaction
+from ...validation.handler_signature import ContractRegistry
+from ...validation.request_type import WEBSOCKET, with_request
+from ...values import Value
+from ..messages.event_access import AccessCheck, EventAccess, EventFilter
+from ..messages.message import Request, RequestRejected, Response
+from ..messages.site_log import SiteLog
+from ..routes.dry_run import until_granted, with_rollback
+from ..routes.routing import GuardedRoute, HandlerCall, Router, path_of
+from ..routes.streamed_body import StreamedResponse
 from .admission import Admission
 from .authenticator import NOBODY, Caller
-from .dry_run import until_granted, with_rollback
-from .event_access import AccessCheck, EventAccess, EventFilter
-from .message import Request, RequestRejected, Response
-from .routing import GuardedRoute, HandlerCall, Router, path_of
-from .site_log import SiteLog
 from .stream_access import StreamAccess, digest_of
-from .streamed_body import StreamedResponse
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 
 class StreamGuard:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..txn.program import ProgramSpec
-from ..validation.dispatcher import Dispatcher
-from ..values.json_codec import to_json
-from .message import Request, Response
-from .routing import DOCS, DOCUMENT, Router
+from ...txn.program import ProgramSpec
+from ...validation.dispatcher import Dispatcher
+from ...values.json_codec import to_json
+from ..messages.message import Request, Response
+from ..routes.routing import DOCS, DOCUMENT, Router
 
 
 def document_of(spec: ProgramSpec, dispatcher: Dispatcher, router: Router) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from hashlib import sha256
 from html import escape
 from typing import Any
 
-from .message import HTML_TYPE, JSON_TYPE, Response
+from ..messages.message import HTML_TYPE, JSON_TYPE, Response
 
 Json = dict[str, Any]
 

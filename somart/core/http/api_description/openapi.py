@@ -15,15 +15,15 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from itertools import product
 
-from ..base.units import TIME_UNITS, format_exactly
-from ..model.parameter_sources import BODY, FIELD, QUERY
-from ..model.path_template import REMAINDER, VARIABLE
-from ..model.program_spec import HandlerInfo, HttpRoute
-from ..model.stored_types import without_constraints
-from ..txn.program import ProgramSpec
-from ..txn.sessions import starts_sessions
-from ..validation.codecs import Codecs
-from ..validation.declared_types import (
+from ...base.units import TIME_UNITS, format_exactly
+from ...model.parameter_sources import BODY, FIELD, QUERY
+from ...model.path_template import REMAINDER, VARIABLE
+from ...model.program_spec import HandlerInfo, HttpRoute
+from ...model.stored_types import without_constraints
+from ...txn.program import ProgramSpec
+from ...txn.sessions import starts_sessions
+from ...validation.codecs import Codecs
+from ...validation.declared_types import (
     BytesType,
     FileType,
     ListType,
@@ -32,19 +32,19 @@ from ..validation.declared_types import (
     Type,
     is_file,
 )
-from ..validation.declared_types import StringType as String
-from ..validation.handler_signature import CATCH_ALL, ContractRegistry, HandlerContract, takes_maps
-from ..validation.sum_types import SumType
-from ..validation.tagged_unions import TaggedUnion
-from ..values.byte_strings import TYPE as BINARY
-from ..values.json_codec import to_json
-from .auth.credential_sources import handler_schemes, session_cookie_name
-from .body_parsing import FORM, MULTIPART
-from .message import JSON_TYPE
-from .oauth import is_token_endpoint
+from ...validation.declared_types import StringType as String
+from ...validation.handler_signature import CATCH_ALL, ContractRegistry, HandlerContract, takes_maps
+from ...validation.sum_types import SumType
+from ...validation.tagged_unions import TaggedUnion
+from ...values.byte_strings import TYPE as BINARY
+from ...values.json_codec import to_json
+from ..auth.credential_sources import handler_schemes, session_cookie_name
+from ..messages.body_parsing import FORM, MULTIPART
+from ..messages.message import JSON_TYPE
+from ..messages.oauth import is_token_endpoint
+from ..routes.route_parameters import HeadParameter, RouteParameters
 from .openapi_responses import BYTES, ResponseDescriptions
 from .openapi_schemas import Json, with_schemas
-from .route_parameters import HeadParameter, RouteParameters
 
 VERSION = "3.1.0"
 _NESTED: Json = {"style": "deepObject", "explode": True}

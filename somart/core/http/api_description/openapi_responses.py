@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Any
 
-from ..model.program_spec import ANY_STATUS, FAILURE, MESSAGE_BODY, RESPONSE, HandlerInfo
-from ..txn.program import ProgramSpec
-from ..validation.codecs import Codecs
-from ..validation.declared_types import (
+from ...model.program_spec import ANY_STATUS, FAILURE, MESSAGE_BODY, RESPONSE, HandlerInfo
+from ...txn.program import ProgramSpec
+from ...validation.codecs import Codecs
+from ...validation.declared_types import (
     BytesType,
     FloatType,
     ListType,
@@ -18,15 +18,15 @@ from ..validation.declared_types import (
     RecordType,
     Type,
 )
-from ..validation.declared_types import StringType as String
-from ..validation.sum_types import SumType
-from ..validation.tagged_unions import TaggedUnion
-from ..values.byte_strings import TYPE as BINARY
-from ..values.media_types import is_json
-from .auth.credential_sources import authenticating_handlers
-from .message import JSON_TYPE
+from ...validation.declared_types import StringType as String
+from ...validation.sum_types import SumType
+from ...validation.tagged_unions import TaggedUnion
+from ...values.byte_strings import TYPE as BINARY
+from ...values.media_types import is_json
+from ..auth.credential_sources import authenticating_handlers
+from ..messages.message import JSON_TYPE
+from ..routes.result_encoding import wraps_strings
 from .openapi_schemas import Json, own_name, own_reference
-from .result_encoding import wraps_strings
 
 Content = list[tuple[str, Json]]
 """The bodies that a response may have, each as its media type and its schema."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ..values.json_codec import to_json
+from ...values.json_codec import to_json
 
 Json = dict[str, Any]
 

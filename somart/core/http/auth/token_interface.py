@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from ..message import TokenIdentity
+from ..messages.message import TokenIdentity
 
 
 class Issuer(Protocol):

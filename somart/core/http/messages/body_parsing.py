@@ -9,11 +9,11 @@ from collections.abc import Container
 
 import msgspec
 
-from ..base.text_decoding import TextDecodingError, decode_text
-from ..validation.forms import Form, form_of
-from ..values import Value
-from ..values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, keeps_digits, parse_json
-from ..values.media_types import essence, is_json
+from ...base.text_decoding import TextDecodingError, decode_text
+from ...validation.forms import Form, form_of
+from ...values import Value
+from ...values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, keeps_digits, parse_json
+from ...values.media_types import essence, is_json
 from .message import Request, RequestRejected
 
 FORM = "application/x-www-form-urlencoded"

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Sequence
 from urllib.parse import urlsplit
 
-from ..base.log_escaping import printable
+from ...base.log_escaping import printable
 from .message import METHODS, Headers, Request, RequestRejected, Response
 
 _SAFE = frozenset({"GET", "HEAD", "OPTIONS"})

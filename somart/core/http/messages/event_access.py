@@ -11,8 +11,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from ..model.program_spec import Exposure, HandlerInfo
-from ..txn.event_hub import Event
+from ...model.program_spec import Exposure, HandlerInfo
+from ...txn.event_hub import Event
 
 AccessCheck = Callable[[int | None], Awaitable[bool]]
 """Returns whether a listener passes a handler's guards, as of the event with a number."""

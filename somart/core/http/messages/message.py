@@ -10,15 +10,15 @@ from functools import lru_cache
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from ..model.header_syntax import CONTROL_CHARACTER, FRAMING, BadHeader, check_header
+from ...model.header_syntax import CONTROL_CHARACTER, FRAMING, BadHeader, check_header
 from .request_head_cache import FastPath
 
 if TYPE_CHECKING:
-    from ..context.call_context import CallContext
-    from ..context.trace_context import TraceContext, TraceSpan
-    from ..executor.call_queue import Permit
-    from ..txn.sessions import SessionToken
-    from ..validation.forms import Form
+    from ...context.call_context import CallContext
+    from ...context.trace_context import TraceContext, TraceSpan
+    from ...executor.call_queue import Permit
+    from ...txn.sessions import SessionToken
+    from ...validation.forms import Form
     from .asgi_types import Application
     from .event_access import EventFilter
 

@@ -11,10 +11,10 @@ from python_multipart.decoders import Base64Decoder, QuotedPrintableDecoder
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
-from ..validation.forms import DISCARDED, Form, outer_name
-from ..values import Value
-from ..values.byte_strings import TYPE as BINARY
-from ..values.file_names import extended_file_name
+from ...validation.forms import DISCARDED, Form, outer_name
+from ...values import Value
+from ...values.byte_strings import TYPE as BINARY
+from ...values.file_names import extended_file_name
 from .incoming_body import too_large
 from .message import Request, RequestRejected
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from base64 import b64decode
 from urllib.parse import unquote_plus
 
-from ..model.program_spec import HandlerInfo
-from ..validation.declared_types import RecordType
-from ..validation.handler_signature import ContractRegistry, Form, HandlerContract
+from ...model.program_spec import HandlerInfo
+from ...validation.declared_types import RecordType
+from ...validation.handler_signature import ContractRegistry, Form, HandlerContract
 from .message import Request, RequestRejected
 
 _LOGIN = {"username", "password"}

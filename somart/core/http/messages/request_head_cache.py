@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..executor.app import BoundHandler
-    from ..validation.handler_signature import HandlerContract
+    from ...executor.app import BoundHandler
+    from ...validation.handler_signature import HandlerContract
 
 
 class FastPath:

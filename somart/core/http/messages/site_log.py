@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Protocol
 
-from ..context.call_context import CallContext
+from ...context.call_context import CallContext
 
 
 class SiteLog(Protocol):

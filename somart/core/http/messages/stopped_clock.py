@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime
 from typing import Any
 
-from ..txn.replay_recording import Recording, is_recording_active
+from ...txn.replay_recording import Recording, is_recording_active
 
 
 class _StoppedClock(Recording):

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
-from ..base.log_escaping import printable
-from ..errors import SomaError
+from ...base.log_escaping import printable
+from ...errors import SomaError
 from .message import Request
 
 Address = IPv4Address | IPv6Address

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from .message import Headers, Response
+from ..messages.message import Headers, Response
 
 
 class CellHeaders:

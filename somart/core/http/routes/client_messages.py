@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ..errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError, required_reason
-from ..values import text
+from ...errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError, required_reason
+from ...values import text
 
 _BY_KIND = {
     REQUIRE_FAILED: "the request conflicts with the current data",

@@ -7,15 +7,15 @@ import secrets
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from ..base.dashboard_token import TOKEN_HEADER, dashboard_token
-from ..errors import SomaError, error_status
-from ..txn.program import ProgramSpec
-from ..validation.violations import ConstraintViolation
-from ..values import Value
-from .body_parsing import parse_query
+from ...base.dashboard_token import TOKEN_HEADER, dashboard_token
+from ...errors import SomaError, error_status
+from ...txn.program import ProgramSpec
+from ...validation.violations import ConstraintViolation
+from ...values import Value
+from ..messages.body_parsing import parse_query
+from ..messages.cors import is_forwarded
+from ..messages.message import Headers, Request
 from .client_messages import client_message, reason_of
-from .cors import is_forwarded
-from .message import Headers, Request
 from .request_value import cookies_of
 
 _COOKIE = "soma_dashboard"

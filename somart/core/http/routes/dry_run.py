@@ -7,10 +7,10 @@ from collections.abc import Callable
 from inspect import isawaitable
 from typing import Any
 
-from ..context.access_checks import ONLY_ACCESS, AccessGranted, assigned
-from ..txn.transaction import CURRENT
-from ..values import Value
-from ..values.each_steps import Steps, within_async
+from ...context.access_checks import ONLY_ACCESS, AccessGranted, assigned
+from ...txn.transaction import CURRENT
+from ...values import Value
+from ...values.each_steps import Steps, within_async
 
 GRANTED = object()
 """The result of a handler that would go on to compute its download."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from ..errors import SomaError
-from ..validation.handler_signature import ValidationError
-from ..values import Value
+from ...errors import SomaError
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ..messages.message import Request, RequestRejected, Response
 from .client_messages import client_message, reason_of
-from .message import Request, RequestRejected, Response
 from .response_builder import reply
 
 _KINDS = {

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from ..txn.error_values import unhandled_error
-from ..txn.transaction import CURRENT
-from ..validation.results import is_response
-from ..values import Value, text
-from ..values.markup import escaped, is_markup, plain
-from ..values.response_marker import response_property
+from ...txn.outcomes.error_values import unhandled_error
+from ...txn.transaction import CURRENT
+from ...validation.results import is_response
+from ...values import Value, text
+from ...values.markup import escaped, is_markup, plain
+from ...values.response_marker import response_property
 
 
 def unless_error_page(result: Value) -> Value:

@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..model.program_spec import HandlerInfo
-from ..validation.handler_signature import CATCH_ALL
-from .body_parsing import decode_percent
-from .message import Request, Response
+from ...model.program_spec import HandlerInfo
+from ...validation.handler_signature import CATCH_ALL
+from ..messages.body_parsing import decode_percent
+from ..messages.message import Request, Response
 from .navigation import is_navigation
 from .response_builder import plain
 from .route_table import RouteTable
@@ -19,7 +19,7 @@ from .routing import path_of
 from .static_files import UNKNOWN_TYPE, ServedFile, StaticFolder, content_type
 
 if TYPE_CHECKING:
-    from .asgi_types import Application
+    from ..messages.asgi_types import Application
 
 Handlers = Mapping[tuple[str, str], HandlerInfo]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ..values.markup import escaped
-from .message import Request, Response
+from ...values.markup import escaped
+from ..messages.message import Request, Response
 from .response_builder import page
 
 _CONTINUE = """<!doctype html>

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from base64 import b64encode
 
-from ..validation.forms import Form
-from ..validation.request_type import request_value
-from ..values import Value
-from .body_parsing import content_of, media_type, parse_query
-from .message import Request
+from ...validation.forms import Form
+from ...validation.request_type import request_value
+from ...values import Value
+from ..messages.body_parsing import content_of, media_type, parse_query
+from ..messages.message import Request
 
 
 def value_of(

@@ -7,26 +7,25 @@ from urllib.parse import quote
 
 import msgspec
 
-from ..errors import (
+from ...errors import (
     FINAL,
     SomaError,
     error_status,
     type_error,
 )
-from ..model.header_syntax import BadHeader, check_header
-from ..model.normalizer import Convert, unchanged
-from ..validation.handler_signature import ValidationError
-from ..values import Lambda, Value, text
-from ..values.byte_strings import TYPE as BINARY
-from ..values.dates import http_date
-from ..values.file_references import file_source
-from ..values.json_codec import json_bytes, to_json
-from ..values.markup import as_xml, is_markup, with_htmx
-from ..values.media_types import essence, is_json
-from ..values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
-from ..values.row_source import row_source
-from .file_response import FileResponse
-from .message import (
+from ...model.header_syntax import BadHeader, check_header
+from ...model.normalizer import Convert, unchanged
+from ...validation.handler_signature import ValidationError
+from ...values import Lambda, Value, text
+from ...values.byte_strings import TYPE as BINARY
+from ...values.dates import http_date
+from ...values.file_references import file_source
+from ...values.json_codec import json_bytes, to_json
+from ...values.markup import as_xml, is_markup, with_htmx
+from ...values.media_types import essence, is_json
+from ...values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
+from ...values.row_source import row_source
+from ..messages.message import (
     HTML_TYPE,
     JSON_TYPE,
     METHODS,
@@ -34,6 +33,7 @@ from .message import (
     Headers,
     Response,
 )
+from .file_response import FileResponse
 from .streamed_body import StreamedResponse
 
 _EMPTY = b"{}"

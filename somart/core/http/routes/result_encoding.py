@@ -7,16 +7,16 @@ from functools import partial, wraps
 from inspect import iscoroutinefunction
 from typing import Any
 
-from ..model.normalizer import Convert
-from ..model.program_spec import ANY_STATUS, HandlerInfo
-from ..model.stored_types import StoredTypes, parse_type
-from ..txn.caught_failures import unless_failed
-from ..txn.transaction import CURRENT
-from ..validation.codecs import Codecs
-from ..validation.results import checked_result, pruned_body, with_body, with_wire_names
-from ..values import Value, Variant
-from ..values.each_steps import Steps
-from ..values.markup import is_markup
+from ...model.normalizer import Convert
+from ...model.program_spec import ANY_STATUS, HandlerInfo
+from ...model.stored_types import StoredTypes, parse_type
+from ...txn.outcomes.caught_failures import unless_failed
+from ...txn.transaction import CURRENT
+from ...validation.codecs import Codecs
+from ...validation.results import checked_result, pruned_body, with_body, with_wire_names
+from ...values import Value, Variant
+from ...values.each_steps import Steps
+from ...values.markup import is_markup
 from .error_pages import unless_error_page
 
 Body = Callable[..., Any]

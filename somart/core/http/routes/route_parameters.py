@@ -6,14 +6,22 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from ..model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUTSIDE_BODY, QUERY, header_name
-from ..model.path_template import VARIABLE
-from ..model.program_spec import HandlerInfo
-from ..validation.declared_types import FileType, ListType, RecordType, Type, is_file
-from ..validation.form_submission import submitted_form
-from ..validation.form_values import filled_form, form_record
-from ..validation.forms import Form, form_of, grouped, is_blank, outer_name, read_field, read_record
-from ..validation.handler_signature import (
+from ...model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUTSIDE_BODY, QUERY, header_name
+from ...model.path_template import VARIABLE
+from ...model.program_spec import HandlerInfo
+from ...validation.declared_types import FileType, ListType, RecordType, Type, is_file
+from ...validation.form_submission import submitted_form
+from ...validation.form_values import filled_form, form_record
+from ...validation.forms import (
+    Form,
+    form_of,
+    grouped,
+    is_blank,
+    outer_name,
+    read_field,
+    read_record,
+)
+from ...validation.handler_signature import (
     ContractRegistry,
     FieldError,
     HandlerContract,
@@ -21,11 +29,11 @@ from ..validation.handler_signature import (
     field_errors,
     invalid_fields,
 )
-from ..validation.mismatch import NOTHING, Problem, TypeMismatch
-from ..values import Value
-from ..values.dates import from_http_date
-from .body_parsing import parse_query
-from .message import Request
+from ...validation.mismatch import NOTHING, Problem, TypeMismatch
+from ...values import Value
+from ...values.dates import from_http_date
+from ..messages.body_parsing import parse_query
+from ..messages.message import Request
 from .request_value import cookies_of
 
 

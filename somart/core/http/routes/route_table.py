@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from ..base.metrics import COUNTER, MetricFamily, MetricSample
-from ..model.parameter_sources import FIELD
-from ..model.path_template import VARIABLE, Segment, segments_of
-from ..model.program_spec import HttpRoute
-from .body_parsing import decode_percent
-from .message import Request, RequestRejected, Response
+from ...base.metrics import COUNTER, MetricFamily, MetricSample
+from ...model.parameter_sources import FIELD
+from ...model.path_template import VARIABLE, Segment, segments_of
+from ...model.program_spec import HttpRoute
+from ..messages.body_parsing import decode_percent
+from ..messages.message import Request, RequestRejected, Response
 from .route_parameters import RouteParameters
 
 _LEAVES_FOLDER = re.compile(r"\A[/\\]|(?<![^/\\])\.\.(?![^/\\])")

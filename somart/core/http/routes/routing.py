@@ -8,24 +8,24 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..errors import no_handler, wrong_arity
-from ..model.parameter_sources import BODY, FIELD
-from ..validation.browser_controls import adapted
-from ..validation.codecs import NO_TYPES, Codecs
-from ..validation.declared_types import RecordType, is_bytes, is_string
-from ..validation.forms import BrowserForm, Form, form_of, last_values, outer_name
-from ..validation.handler_signature import (
+from ...errors import no_handler, wrong_arity
+from ...model.parameter_sources import BODY, FIELD
+from ...validation.browser_controls import adapted
+from ...validation.codecs import NO_TYPES, Codecs
+from ...validation.declared_types import RecordType, is_bytes, is_string
+from ...validation.forms import BrowserForm, Form, form_of, last_values, outer_name
+from ...validation.handler_signature import (
     CATCH_ALL,
     HandlerContract,
     HandlerLike,
     ScalarBody,
     takes_maps,
 )
-from ..validation.work_budget import TooMuchWork, bounded_work
-from ..values import Value
-from ..values.json_codec import to_json
-from ..values.media_types import is_json
-from .body_parsing import (
+from ...validation.work_budget import TooMuchWork, bounded_work
+from ...values import Value
+from ...values.json_codec import to_json
+from ...values.media_types import is_json
+from ..messages.body_parsing import (
     FORM,
     GENERIC_TYPES,
     MULTIPART,
@@ -35,8 +35,8 @@ from .body_parsing import (
     parse_query,
     text_of,
 )
-from .message import METHODS, TEXT_TYPE, Headers, Request, RequestRejected, Response
-from .oauth import token_form
+from ..messages.message import METHODS, TEXT_TYPE, Headers, Request, RequestRejected, Response
+from ..messages.oauth import token_form
 from .request_value import body_text
 from .route_parameters import RouteParameters
 from .route_table import RouteMatch, RouteTable

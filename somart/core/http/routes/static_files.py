@@ -11,11 +11,11 @@ import stat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .message import Request, Response
+from ..messages.message import Request, Response
 from .response_builder import plain
 
 if TYPE_CHECKING:
-    from .asgi_types import Application
+    from ..messages.asgi_types import Application
 
 _TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt": "vtt"}
 _TYPES = {

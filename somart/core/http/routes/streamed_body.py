@@ -5,14 +5,14 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable
 
-from ..base.log_escaping import printable
-from ..context.call_context import CallContext
-from ..errors import SomaError
-from ..executor.file_transfer import FileScope
-from ..values.row_source import BodyReader, NextChunk
-from .asgi_types import Message
-from .message import Response
-from .stopped_clock import clock_stopped_at
+from ...base.log_escaping import printable
+from ...context.call_context import CallContext
+from ...errors import SomaError
+from ...executor.file_transfer import FileScope
+from ...values.row_source import BodyReader, NextChunk
+from ..messages.asgi_types import Message
+from ..messages.message import Response
+from ..messages.stopped_clock import clock_stopped_at
 
 _INCOMPLETE = b'"error: the response is incomplete'
 """Neither valid CSV nor JSON, for clients and proxies that overlook the missing last chunk."""

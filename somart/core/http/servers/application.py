@@ -13,54 +13,69 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
-from .. import parts
-from ..base import limits
-from ..base.log_escaping import HIDDEN, SECRET_NAME, printable
-from ..base.metrics import MetricFamily
-from ..context import trace_context
-from ..context.call_context import call_scope
-from ..errors import UNAVAILABLE, SomaError, as_soma_error, error_status
-from ..executor import reentrant_calls
-from ..executor.call_queue import CallQueue, Overloaded, Permit, ShedCall
-from ..executor.file_transfer import FileScope
-from ..executor.job_switch import JOBS
-from ..executor.transaction_loop import memory_only
-from ..model import parameter_sources
-from ..model.error_location import callers, locate
-from ..model.program_spec import FRONTEND_FOLDER, Exposure, HandlerInfo, HttpRoute
-from ..txn.call_metrics import is_rejection
-from ..txn.cell import handler_info
-from ..txn.failure_reports import report_failure
-from ..txn.program import served_cell as served_cell
-from ..txn.sessions import CURRENT_SESSIONS
-from ..txn.transaction import Transaction
-from ..validation.dispatcher import Dispatcher
-from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
-from ..values import Value
-from ..values.file_references import described_text
-from .admission import Admission, Confirmation, with_confirmation
-from .api_docs import ApiDocs
-from .auth.credentials import Credentials, credentials_of
-from .authenticator import NOBODY, Caller
-from .cell_headers import CellHeaders
-from .cors import CorsPolicy, PreflightLog
-from .disclosure import Disclosure
-from .dry_run import with_rollback
-from .error_handler import shape_error
-from .file_response import FileResponse, select_bytes
-from .frontend import Frontend
-from .idempotency import HEADER, REUSED_KEY, IdempotencyStore, RequestIdentity, identify_request
-from .limits import DEFAULT_LIMITS, ServeLimits
-from .message import Request, RequestRejected, Response
-from .navigation import continue_page, is_navigation
-from .oauth import is_token_endpoint
-from .rate_limiter import Charges, RateLimiter
-from .request_head_cache import FastPath
-from .response_builder import error_reply, finish_redirect, rejection_reply, reply, validation_reply
-from .result_encoding import encoding_result
-from .route_parameters import RouteParameters
-from .route_table import Endpoint, RouteTable
-from .routing import (
+from ... import parts
+from ...base import limits
+from ...base.log_escaping import HIDDEN, SECRET_NAME, printable
+from ...base.metrics import MetricFamily
+from ...context import trace_context
+from ...context.call_context import call_scope
+from ...errors import UNAVAILABLE, SomaError, as_soma_error, error_status
+from ...executor import reentrant_calls
+from ...executor.call_queue import CallQueue, Overloaded, Permit, ShedCall
+from ...executor.file_transfer import FileScope
+from ...executor.job_switch import JOBS
+from ...executor.transaction_loop import memory_only
+from ...model import parameter_sources
+from ...model.error_location import callers, locate
+from ...model.program_spec import FRONTEND_FOLDER, Exposure, HandlerInfo, HttpRoute
+from ...txn.cell import handler_info
+from ...txn.outcomes.call_metrics import is_rejection
+from ...txn.outcomes.failure_reports import report_failure
+from ...txn.program import served_cell as served_cell
+from ...txn.sessions import CURRENT_SESSIONS
+from ...txn.transaction import Transaction
+from ...validation.dispatcher import Dispatcher
+from ...validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
+from ...values import Value
+from ...values.file_references import described_text
+from ..access.admission import Admission, Confirmation, with_confirmation
+from ..access.authenticator import NOBODY, Caller
+from ..access.idempotency import (
+    HEADER,
+    REUSED_KEY,
+    IdempotencyStore,
+    RequestIdentity,
+    identify_request,
+)
+from ..access.rate_limiter import Charges, RateLimiter
+from ..access.stream_guard import StreamGuard
+from ..api_description.api_docs import ApiDocs
+from ..auth.credentials import Credentials, credentials_of
+from ..messages.cors import CorsPolicy, PreflightLog
+from ..messages.limits import DEFAULT_LIMITS, ServeLimits
+from ..messages.message import Request, RequestRejected, Response
+from ..messages.oauth import is_token_endpoint
+from ..messages.request_head_cache import FastPath
+from ..messages.site_log import SiteLog
+from ..messages.trusted_proxies import TrustedProxies
+from ..routes.cell_headers import CellHeaders
+from ..routes.disclosure import Disclosure
+from ..routes.dry_run import with_rollback
+from ..routes.error_handler import shape_error
+from ..routes.file_response import FileResponse, select_bytes
+from ..routes.frontend import Frontend
+from ..routes.navigation import continue_page, is_navigation
+from ..routes.response_builder import (
+    error_reply,
+    finish_redirect,
+    rejection_reply,
+    reply,
+    validation_reply,
+)
+from ..routes.result_encoding import encoding_result
+from ..routes.route_parameters import RouteParameters
+from ..routes.route_table import Endpoint, RouteTable
+from ..routes.routing import (
     DOCS,
     DOCUMENT,
     GuardedRoute,
@@ -70,17 +85,14 @@ from .routing import (
     StaticFile,
     SystemPage,
 )
-from .site_log import SiteLog
-from .static_files import StaticFolder
-from .stream_guard import StreamGuard
-from .streamed_body import StreamedResponse, keep_for_download
-from .trusted_proxies import TrustedProxies
+from ..routes.static_files import StaticFolder
+from ..routes.streamed_body import StreamedResponse, keep_for_download
 from .uploads import Uploads
 
 if TYPE_CHECKING:
-    from ..executor.app import App, BoundHandler
-    from ..executor.transaction_loop import Body, Ended
-    from ..txn.cell import Cell
+    from ...executor.app import App, BoundHandler
+    from ...executor.transaction_loop import Body, Ended
+    from ...txn.cell import Cell
 
 
 _CALLS = (HandlerCall, GuardedRoute)

@@ -13,8 +13,8 @@ from urllib.parse import unquote
 
 import trio
 
-from .asgi_types import Application, Message
-from .message import Headers, Request, encode_hosted_head
+from ..messages.asgi_types import Application, Message
+from ..messages.message import Headers, Request, encode_hosted_head
 
 
 def scope_of(request: Request) -> dict[str, Any]:

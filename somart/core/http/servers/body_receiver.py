@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import trio
 
-from ..base.limits import UPLOAD_STEP_BYTES
-from .incoming_body import IncomingBody
-from .limits import ServeLimits
-from .message import RequestRejected
-from .request_parser import RequestParser
+from ...base.limits import UPLOAD_STEP_BYTES
+from ..messages.incoming_body import IncomingBody
+from ..messages.limits import ServeLimits
+from ..messages.message import RequestRejected
+from ..messages.request_parser import RequestParser
 from .socket_streams import Disconnected, Pipe
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-from ..base import limits
-from ..errors import SomaError
+from ...base import limits
+from ...errors import SomaError
 
 if TYPE_CHECKING:
-    from ..storage.interface import Durability
+    from ...storage.interface import Durability
 
 
 class WaitingConnection(Protocol):

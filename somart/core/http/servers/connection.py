@@ -9,30 +9,30 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-from ..errors import SomaError, type_error
-from ..executor.call_queue import Permit
-from ..storage.interface import DURABLE, Conflict
+from ...errors import SomaError, type_error
+from ...executor.call_queue import Permit
+from ...storage.interface import DURABLE, Conflict
+from ..messages.asgi_types import Application
+from ..messages.message import LAST_ID, Request, Response, encode, encode_stream_head
+from ..messages.request_parser import RequestParser
+from ..routes.file_response import FileResponse
+from ..routes.response_builder import RETRY_LATER, error_reply, rejection_reply
+from ..routes.streamed_body import StreamedResponse
 from .asgi_adapter import HostedResponse
-from .asgi_types import Application
 from .body_receiver import CONTINUE, BodyReceiver
-from .file_response import FileResponse
-from .message import LAST_ID, Request, Response, encode, encode_stream_head
-from .request_parser import RequestParser
-from .response_builder import RETRY_LATER, error_reply, rejection_reply
 from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pipe
 from .sse import EventStream
-from .streamed_body import StreamedResponse
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from ..executor.app import BoundHandler
-    from ..executor.transaction_loop import Ended
-    from ..values import Value
+    from ...executor.app import BoundHandler
+    from ...executor.transaction_loop import Ended
+    from ...values import Value
+    from ..access.authenticator import Caller
+    from ..messages.limits import ServeLimits
     from .application import Postpone, ProgramSite
-    from .authenticator import Caller
     from .commit_waiter import CommitWaiter
-    from .limits import ServeLimits
 
 _LATE_LINGER_SECONDS = 1.0
 """A shorter linger time for a client that has already timed out."""

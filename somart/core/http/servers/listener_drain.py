@@ -14,7 +14,7 @@ import struct
 from contextlib import suppress
 from typing import Protocol
 
-from ..base.system import IS_LINUX
+from ...base.system import IS_LINUX
 
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27
 _FLAGS_AT = 13  # offset of the flags byte in a TCP header

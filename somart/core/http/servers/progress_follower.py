@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..base import limits
-from ..errors import SomaError
-from ..storage.interface import Conflict
-from ..txn.event_hub import NOBODY, Event
-from ..txn.progress_log import ProgressEvent
-from .event_access import EventFilter
+from ...base import limits
+from ...errors import SomaError
+from ...storage.interface import Conflict
+from ...txn.event_hub import NOBODY, Event
+from ...txn.outbox.progress_log import ProgressEvent
+from ..messages.event_access import EventFilter
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 _POSITION = re.compile(r"(\w{0,8})-([0-9]{1,18})", re.ASCII)
 """One part of an event id: a segment and a number."""

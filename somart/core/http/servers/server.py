@@ -9,18 +9,18 @@ from dataclasses import replace
 
 import trio
 
-from ..base.listeners import RetryingListener
-from ..base.url_credentials import without_secret_parameters
-from ..context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
+from ...base.listeners import RetryingListener
+from ...base.url_credentials import without_secret_parameters
+from ...context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
+from ..messages.limits import ServeLimits
+from ..messages.message import Request, Response, encode
+from ..messages.request_parser import RequestParser
+from ..routes.response_builder import RETRY_LATER, rejection_reply
 from .application import ProgramSite
 from .batch_listener import BatchListener
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
-from .limits import ServeLimits
 from .listener_drain import block_new_connections
-from .message import Request, Response, encode
-from .request_parser import RequestParser
-from .response_builder import RETRY_LATER, rejection_reply
 from .socket_poller import Poller, make_poller, pipe_for
 from .socket_streams import Disconnected, Pipe
 

@@ -13,7 +13,7 @@ import select
 
 import trio
 
-from ..base import system
+from ...base import system
 from .socket_streams import HOLD, LEAVE, Disconnected, Pipe, SocketPipe, StreamPipe, Take
 
 

@@ -7,10 +7,10 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from ..txn.event_hub import GAP, Event, Replay, Subscription
-from ..values.json_codec import json_or_text
+from ...txn.event_hub import GAP, Event, Replay, Subscription
+from ...values.json_codec import json_or_text
+from ..messages.message import Response
 from .application import ProgramSite
-from .message import Response
 from .progress_follower import ProgressFollower
 from .socket_streams import Disconnected, Duplex
 

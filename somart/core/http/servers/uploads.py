@@ -10,27 +10,27 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..base import limits
-from ..errors import SomaError
-from ..executor.file_transfer import FileScope, FileTooLarge, FileWriter
-from ..model.parameter_sources import BODY, HEADER
-from ..model.program_spec import HandlerInfo
-from ..validation.forms import Form, outer_name
-from ..validation.handler_signature import ValidationError
-from ..values import Value
-from ..values.json_codec import parse_if_json
-from .admission import Admission
-from .body_parsing import FORM, MULTIPART, media_type, reject_coding
-from .idempotency import HEADER as IDEMPOTENCY_KEY
-from .incoming_body import IncomingBody, too_large
-from .message import JSON_TYPE, Request, RequestRejected, Response
-from .route_parameters import RouteParameters
-from .routing import GuardedRoute, Router
-from .stopped_clock import clock_stopped_at
-from .streamed_body import keep_for_download
+from ...base import limits
+from ...errors import SomaError
+from ...executor.file_transfer import FileScope, FileTooLarge, FileWriter
+from ...model.parameter_sources import BODY, HEADER
+from ...model.program_spec import HandlerInfo
+from ...validation.forms import Form, outer_name
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ...values.json_codec import parse_if_json
+from ..access.admission import Admission
+from ..access.idempotency import HEADER as IDEMPOTENCY_KEY
+from ..messages.body_parsing import FORM, MULTIPART, media_type, reject_coding
+from ..messages.incoming_body import IncomingBody, too_large
+from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
+from ..messages.stopped_clock import clock_stopped_at
+from ..routes.route_parameters import RouteParameters
+from ..routes.routing import GuardedRoute, Router
+from ..routes.streamed_body import keep_for_download
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from ...executor.app import App
 
 _LARGE_FORM_BYTES = 1024 * 1024
 
@@ -154,7 +154,7 @@ class Uploads:
         parameters: RouteParameters,
         files: _ReceivedFiles | None,
     ) -> None:
-        from .multipart import FormReader  # lazy: few programs receive files
+        from ..messages.multipart import FormReader  # lazy: few programs receive files
 
         reader = FormReader(request, parameters.contract.binary_fields, files)
         if files is not None and _shows_errors(parameters, request):
@@ -176,7 +176,7 @@ class Uploads:
         files: _ReceivedFiles,
     ) -> None:
         """Set the request's `upload`, or its `body` if that is neither a form nor a file."""
-        from .multipart import raw_file_value
+        from ..messages.multipart import raw_file_value
 
         if media_type(request) == MULTIPART:
             await self._read_form(request, body, parameters, files)

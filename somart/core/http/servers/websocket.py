@@ -22,25 +22,25 @@ from wsproto.events import Request as Handshake
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import ProtocolError, RemoteProtocolError
 
-from ..base.listeners import RetryingListener
-from ..base.log_escaping import printable
-from ..context import trace_context
-from ..errors import SomaError, as_soma_error
-from ..model.program_spec import HandlerInfo
-from ..txn.event_hub import GAP, Event, Subscription
-from ..txn.sessions import CURRENT_SESSIONS
-from ..validation.handler_signature import ValidationError
-from ..values import Value
-from ..values.json_codec import json_or_text, to_json
+from ...base.listeners import RetryingListener
+from ...base.log_escaping import printable
+from ...context import trace_context
+from ...errors import SomaError, as_soma_error
+from ...model.program_spec import HandlerInfo
+from ...txn.event_hub import GAP, Event, Subscription
+from ...txn.sessions import CURRENT_SESSIONS
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ...values.json_codec import json_or_text, to_json
+from ..access.authenticator import Caller
+from ..access.rate_limiter import Charges, RateLimited
+from ..access.stream_access import StreamAccess
+from ..messages.limits import ServeLimits
+from ..messages.message import Request, RequestRejected, encode
+from ..routes.response_builder import is_stream, rejection_reply, stream_reply, validation_message
 from .application import ProgramSite
-from .authenticator import Caller
-from .limits import ServeLimits
-from .message import Request, RequestRejected, encode
-from .rate_limiter import Charges, RateLimited
-from .response_builder import is_stream, rejection_reply, stream_reply, validation_message
 from .socket_poller import pipe_for
 from .socket_streams import Disconnected, Pipe
-from .stream_access import StreamAccess
 
 HANDLER = "ws"
 

@@ -6,7 +6,7 @@ from html import escape
 from math import cos, pi, sin
 
 from ...model.program_spec import TransitionSpec
-from ...txn.entity_state_machine import MachineDecl
+from ...txn.machines.entity_state_machine import MachineDecl
 
 _MIDDLE, _RADIUS, _STATE = 150, 110, 24
 

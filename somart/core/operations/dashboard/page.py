@@ -14,7 +14,7 @@ from html import escape
 from pathlib import Path
 
 from ...executor.node_events import build_of
-from ...http.message import HTML_TYPE, Response
+from ...http.messages.message import HTML_TYPE, Response
 from ...model.step_labels import labelled
 from ...model.workflow_spec import is_generated
 from ...txn.cell import Cell

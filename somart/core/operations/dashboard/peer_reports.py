@@ -8,7 +8,7 @@ from typing import Any
 
 import trio
 
-from ...executor.admin.error_stats import NodeReport, decode_report
+from ..status.error_stats import NodeReport, decode_report
 
 QueryPeer = Callable[[str, str], Awaitable[str | None]]
 """Fetches a member's encoded report, given its id and address; returns None on failure."""

@@ -18,19 +18,15 @@ import trio
 from ...base.log_escaping import printable
 from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR, Identity
 from ...errors import SomaError, as_soma_error
-from ...executor.admin.entity_view import describe_entity
-from ...executor.admin.error_stats import encode_report, failing_work, report_of
-from ...executor.admin.node_overview import deploy_status, machine_summaries, read_briefly, state_of
-from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
 from ...executor.workflow_jobs import workflow_named
-from ...http.authenticator import Authenticator, Caller
-from ...http.body_parsing import decode_percent, parse_query
-from ...http.cors import CorsPolicy
-from ...http.disclosure import Disclosure
-from ...http.message import Request, RequestRejected, Response
-from ...http.response_builder import error_reply
+from ...http.access.authenticator import Authenticator, Caller
+from ...http.messages.body_parsing import decode_percent, parse_query
+from ...http.messages.cors import CorsPolicy
+from ...http.messages.message import Request, RequestRejected, Response
+from ...http.routes.disclosure import Disclosure
+from ...http.routes.response_builder import error_reply
 from ...jobs.job_admin import abort_run, drop, end_run, hand_over_run, retry_jobs, retry_run
 from ...jobs.job_commands import JOB_CHANGES, LIST
 from ...model.program_spec import AccessPolicy, HandlerInfo
@@ -40,6 +36,10 @@ from ...protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Done
 from ...validation.claims import stated_request
 from ...values.json_codec import to_json
 from ..access_log import ServerLog
+from ..status.entity_view import describe_entity
+from ..status.error_stats import encode_report, failing_work, report_of
+from ..status.node_overview import deploy_status, machine_summaries, read_briefly, state_of
+from ..status.slot_browser import browse
 from .page import dashboard_page, support_page
 from .peer_reports import PeerReports
 from .proof_panels import on_stored_data, proofs_line

@@ -11,7 +11,7 @@ import json
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from ...http.message import Request, RequestRejected
+from ...http.messages.message import Request, RequestRejected
 from ...protocols.wire.messages import Command, Done, Status
 
 SIGNATURE_HEADER = "Soma-Signature"

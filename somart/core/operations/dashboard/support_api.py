@@ -10,21 +10,21 @@ import msgspec
 from ...base import limits
 from ...base.log_escaping import printable
 from ...errors import SomaError
-from ...executor.support.foreign_keys import ForeignKeys
-from ...executor.support.row_editor import (
+from ...executor.audit.slot_view import KEY, VALUE, Row, SlotView, display_text
+from ...http.messages.message import RequestRejected
+from ...txn.transaction import CURRENT
+from ...values import text
+from ..support.foreign_keys import ForeignKeys
+from ..support.row_editor import (
     Effects,
     Rejection,
     RowEditor,
     row_version,
     write_obstacle,
 )
-from ...executor.support.row_form import RowForm
-from ...executor.support.row_history import row_history
-from ...executor.support.row_search import Match, Search, search_rows
-from ...executor.support.slot_view import KEY, VALUE, Row, SlotView, display_text
-from ...http.message import RequestRejected
-from ...txn.transaction import CURRENT
-from ...values import text
+from ..support.row_form import RowForm
+from ..support.row_history import row_history
+from ..support.row_search import Match, Search, search_rows
 
 if TYPE_CHECKING:
     from ...executor.app import App

@@ -7,22 +7,22 @@ from typing import TYPE_CHECKING, Any
 from ...base import limits
 from ...base.log_escaping import SECRET_NAME
 from ...errors import SomaError
+from ...executor.workflow_jobs import workflow_named
 from ...model.step_labels import with_labels
 from ...storage.entities import HistoryRecord
 from ...storage.interface import Reader
 from ...storage.rows import TableEntry
-from ...txn.entity_state_machine import Machine
+from ...txn.machines.entity_state_machine import Machine
 from ...txn.transaction import fetched
 from ...values import text
 from ...values.json_codec import to_json
 from ...values.slot_keys import escaped
-from ..workflow_jobs import workflow_named
 from .node_overview import machines_of
 from .run_view import describe_run
 
 if TYPE_CHECKING:
+    from ...executor.app import App
     from ...txn.cell import Cell
-    from ..app import App
 
 Json = dict[str, Any]
 

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
-from ...txn.call_metrics import HandlerName, to_wall
+from ...txn.outcomes.call_metrics import HandlerName, to_wall
 from .waiting_work import Delay, node_delays
 
 if TYPE_CHECKING:
+    from ...executor.app import App
     from ...txn.cell import Cell
-    from ..app import App
 
 TROUBLES = "troubles"
 """The bus command that requests a node's report."""

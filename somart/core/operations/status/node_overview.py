@@ -13,24 +13,24 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ...base import limits
 from ...base.loop_health import LoopFailure
 from ...errors import SomaError
+from ...executor.concealment import shown_error
+from ...executor.job_binding import missing_for
+from ...executor.operator_actions import PAUSED, OperatorAction
+from ...executor.workflow_jobs import pause_switch, run_of, workflow_named
 from ...storage.entities import HistoryRecord, StateSummary
 from ...storage.interface import Reader, TableHandle
 from ...storage.rows import Item, TableEntry
-from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
-from ...txn.job_outbox import decode_job, failed_jobs, job_id_of, overdue_jobs
+from ...txn.outbox.job_outbox import decode_job, failed_jobs, job_id_of, overdue_jobs
+from ...txn.outcomes.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.transaction import fetched
 from ...values.slot_keys import unescaped
-from ..concealment import shown_error
-from ..job_binding import missing_for
-from ..operator_actions import PAUSED, OperatorAction
-from ..workflow_jobs import pause_switch, run_of, workflow_named
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 from .waiting_work import BAD, OK, WARN, Delay, late_jobs
 
 if TYPE_CHECKING:
+    from ...executor.app import App
     from ...txn.cell import Cell
-    from ...txn.entity_state_machine import Machine
-    from ..app import App
+    from ...txn.machines.entity_state_machine import Machine
 
 Json = dict[str, Any]
 T = TypeVar("T")

@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...base.log_escaping import HIDDEN, SECRET_NAME, masked
+from ...executor.concealment import shown_error
+from ...executor.workflow_jobs import failing_jobs, is_retryable
 from ...model.workflow_spec import ABORTING, UNTIL, WorkflowSpec, in_steps, is_generated
-from ...txn.job_outbox import Job
+from ...txn.outbox.job_outbox import Job
 from ...values.file_references import described
 from ...values.json_codec import to_json
-from ..concealment import shown_error
-from ..workflow_jobs import failing_jobs, is_retryable
 
 if TYPE_CHECKING:
+    from ...executor.app import App
     from ...txn.cell import Cell
     from ...workflows.run_table import RunRecord
-    from ..app import App
 
 Json = dict[str, Any]
 

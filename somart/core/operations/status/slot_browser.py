@@ -13,9 +13,9 @@ from ...values import text
 from ...values.json_codec import to_json
 
 if TYPE_CHECKING:
+    from ...executor.app import App
+    from ...executor.audit.slot_view import SlotView
     from ...storage.rows import TableEntry
-    from ..app import App
-    from ..support.slot_view import SlotView
 
 
 async def browse(app: App, query: Mapping[str, str]) -> dict[str, Any]:

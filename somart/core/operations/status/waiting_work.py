@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...base import limits
 from ...context.call_context import LATER, TIMER, CallContext
+from ...executor.operator_actions import QUEUE
+from ...executor.workflow_jobs import pause_switch
 from ...model.step_labels import handler_label
 from ...storage.interface import KeyRange, Reader, TableHandle
-from ...txn.call_metrics import HandlerName, to_wall
-from ...txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, due_jobs, ledger_key
-from ...txn.ledger_records import RATE, limit_row
-from ..operator_actions import QUEUE
-from ..workflow_jobs import pause_switch
+from ...txn.outbox.job_outbox import ATTEMPT, RETRY, Job, decode_job, due_jobs, ledger_key
+from ...txn.outbox.ledger_records import RATE, limit_row
+from ...txn.outcomes.call_metrics import HandlerName, to_wall
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ...executor.app import App
 
 BAD, WARN, OK = "bad", "warn", "ok"
 CALL_KINDS = ("request", "job", "timer")

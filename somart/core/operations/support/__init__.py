@@ -1,1 +1,4 @@
-"""The rows of slots as operators search, edit and audit them (design/support.md)."""
+"""The rows of slots as operators search and edit them (design/support.md).
+
+Read `row_search` first, then `row_form` and `row_editor`.
+"""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...executor.audit.masking import MASK
+from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...model.rule_spec import FOREIGN_KEY
 from ...values import Value
-from .masking import MASK
-from .slot_view import KEY, Fields, SlotView, display_text, value_at
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ...executor.app import App
 
 Link = dict[str, Any]
 """A `slot`, with the `key` of one row or the `filters` that select some."""

@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...context.call_context import BY_HAND, SYSTEM, call_scope
 from ...errors import REQUIRE_FAILED, TYPE, SomaError
+from ...executor.audit.edit_log import CHANGED, DELETED, Author
+from ...executor.audit.masking import MASK
+from ...executor.audit.operator_writes import finish_operator_write
+from ...executor.audit.slot_view import Row, SlotView
+from ...txn.slots.unique_fields import field_path
 from ...txn.transaction import CURRENT, fetched, repeatable
-from ...txn.unique_fields import field_path
 from ...validation.violations import ConstraintViolation
 from ...values.json_codec import to_json
 from ...values.row_digest import row_digest
-from .edit_log import CHANGED, DELETED, Author
 from .foreign_keys import ForeignKeys
-from .masking import MASK
-from .operator_writes import finish_operator_write
 from .row_form import InvalidFields, RowForm
-from .slot_view import Row, SlotView
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ...executor.app import App
 
 Effects = list[tuple[str, str, int]]
 """Each slot that a write reaches, whether rows are changed or deleted there, and how many."""

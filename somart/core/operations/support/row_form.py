@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...base import limits
+from ...executor.audit.masking import MASK
+from ...executor.audit.slot_view import VALUE, Row, SlotView, display_text
 from ...model.stored_types import ANY, RECORD_MARK, TypeName
 from ...validation.codecs import Codecs
 from ...validation.constraints import unconstrained
@@ -14,8 +16,6 @@ from ...validation.mismatch import TypeMismatch
 from ...values import Value, Variant, equals_strictly
 from ...values.json_codec import to_json
 from ...values.scalars import PRIMITIVES, SCALARS
-from .masking import MASK
-from .slot_view import VALUE, Row, SlotView, display_text
 
 _SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
 

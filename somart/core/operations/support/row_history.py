@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...context.call_context import BY_HAND
+from ...executor.audit.edit_log import Record, describe_change
+from ...executor.audit.masking import MASK
+from ...executor.audit.slot_view import VALUE, Row, SlotView
 from ...storage.hints import checkpoint
 from ...storage.interface import KeyRange
 from ...storage.rows import TableEntry
 from ...values.slot_keys import unescaped
-from .edit_log import Record, describe_change
-from .masking import MASK
 from .row_search import read_page
-from .slot_view import VALUE, Row, SlotView
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ...executor.app import App
 
 
 async def row_history(app: App, view: SlotView, key: str, row: Row | None) -> dict[str, Any]:

@@ -12,17 +12,17 @@ import msgspec
 
 from ...base import limits
 from ...errors import invalid_value
+from ...executor.audit.masking import MASK
+from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...storage.fetching import gather
 from ...storage.hints import yield_to_requests
 from ...storage.interface import KeyRange, TableHandle
 from ...storage.rows import Item, Key
 from ...txn.transaction import CURRENT
 from ...values import Value
-from .masking import MASK
-from .slot_view import KEY, Fields, SlotView, display_text, value_at
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ...executor.app import App
 
 _COMPARISONS = {
     "is": operator.eq,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..errors import invalid_value
-from ..values.argument_checks import is_function
-from ..values.field_names import declared_field
-from ..values.string_format import excerpt, text
-from ..values.value_types import Value
+from ...errors import invalid_value
+from ...values.argument_checks import is_function
+from ...values.field_names import declared_field
+from ...values.string_format import excerpt, text
+from ...values.value_types import Value
 
 Rows = tuple[str, str, Mapping[str, str]]
 """The builtin that takes the name, the record type of the rows, and each field's wire name."""

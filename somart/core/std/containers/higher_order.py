@@ -13,14 +13,14 @@ from collections.abc import Iterable
 from itertools import islice
 from types import GeneratorType
 
-from ..errors import type_error, undefined_function
-from ..ops import truthy
-from ..txn import batching
-from ..txn.preempt import paced
-from ..txn.read_ahead import KeyCollector, batch_sizes
-from ..txn.read_ahead import items as with_read_ahead
-from ..values.argument_checks import Args, is_function, require_args
-from ..values.value_types import Lambda, Value
+from ...errors import type_error, undefined_function
+from ...ops import truthy
+from ...txn.preempt import paced
+from ...txn.prefetch import batching
+from ...txn.prefetch.read_ahead import KeyCollector, batch_sizes
+from ...txn.prefetch.read_ahead import items as with_read_ahead
+from ...values.argument_checks import Args, is_function, require_args
+from ...values.value_types import Lambda, Value
 from .maps import make_map
 
 

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from ..errors import type_error, undefined_function
-from ..model.row_fields import fields_of
-from ..validation.codecs import current_codecs
-from ..values.argument_checks import is_descending, list_argument, require_args
-from ..values.number_coercion import as_int
-from ..values.string_format import text
-from ..values.string_order import PRECISE_LENGTH, sortable
-from ..values.value_types import Value, Variant, operand_type_name
+from ...errors import type_error, undefined_function
+from ...model.row_fields import fields_of
+from ...validation.codecs import current_codecs
+from ...values.argument_checks import is_descending, list_argument, require_args
+from ...values.number_coercion import as_int
+from ...values.string_format import text
+from ...values.string_order import PRECISE_LENGTH, sortable
+from ...values.value_types import Value, Variant, operand_type_name
 
 _SORTABLE = (int, float, Decimal, str, bool, bytes)
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from ..errors import invalid_value, type_error
-from ..validation.patches import NestedPatch
-from ..values.argument_checks import require_args
-from ..values.json_codec import looks_like_json
-from ..values.string_format import excerpt, text
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...validation.patches import NestedPatch
+from ...values.argument_checks import require_args
+from ...values.json_codec import looks_like_json
+from ...values.string_format import excerpt, text
+from ...values.value_types import Value
 
 
 def make_map(*args: Value) -> dict[str, Value]:

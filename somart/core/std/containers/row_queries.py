@@ -7,19 +7,19 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from ..errors import type_error
-from ..model.row_fields import cell, fields_of, location, sort_rows
-from ..ops import eq
-from ..queries.aggregates import UNTYPED, Aggregate, aggregated
-from ..queries.sorting import Order
-from ..values.argument_checks import field_argument, is_descending, list_argument, require_args
-from ..values.decimals import mixed_with_float
-from ..values.markup import escaped, is_markup, markup_of
-from ..values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
-from ..values.string_format import text
-from ..values.string_order import sortable
-from ..values.value_types import Value, Variant
-from .markup import in_text
+from ...errors import type_error
+from ...model.row_fields import cell, fields_of, location, sort_rows
+from ...ops import eq
+from ...queries.aggregates import UNTYPED, Aggregate, aggregated
+from ...queries.sorting import Order
+from ...values.argument_checks import field_argument, is_descending, list_argument, require_args
+from ...values.decimals import mixed_with_float
+from ...values.markup import escaped, is_markup, markup_of
+from ...values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
+from ...values.string_format import text
+from ...values.string_order import sortable
+from ...values.value_types import Value, Variant
+from ..texts.markup import in_text
 
 Row = Value
 

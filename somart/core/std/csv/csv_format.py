@@ -6,13 +6,13 @@ import binascii
 from base64 import b64decode
 from collections.abc import Callable, Sequence
 
-from ..base.text_decoding import TextDecodingError, codec_name
-from ..errors import invalid_value, type_error
-from ..txn.file_store import loaded
-from ..validation.codecs import current_codecs
-from ..validation.declared_types import RecordType
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...base.text_decoding import TextDecodingError, codec_name
+from ...errors import invalid_value, type_error
+from ...txn.slots.file_store import loaded
+from ...validation.codecs import current_codecs
+from ...validation.declared_types import RecordType
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 from .csv_reader import CSVOptions, decode_csv, read_rows
 from .csv_records import SEPARATORS, CSVError
 from .csv_typed_rows import read_typed_rows

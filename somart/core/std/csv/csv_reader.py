@@ -8,11 +8,11 @@ from collections import Counter
 from dataclasses import dataclass
 from decimal import Decimal
 
-from ..base.text_decoding import TextDecodingError, decode_text, detect_encoding
-from ..errors import invalid_value
-from ..values.numbers import parse_int
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...base.text_decoding import TextDecodingError, decode_text, detect_encoding
+from ...errors import invalid_value
+from ...values.numbers import parse_int
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 from .csv_records import CSVError, Record, detect_separator, records
 from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from .strings import WHITE_SPACE
+from ..texts.strings import WHITE_SPACE
 
 SEPARATORS = ",;\t|"
 

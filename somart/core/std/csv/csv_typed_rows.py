@@ -7,9 +7,9 @@ from contextlib import suppress
 from datetime import datetime, tzinfo
 from typing import NamedTuple
 
-from ..errors import invalid_value
-from ..model.time_zones import instant_of
-from ..validation.declared_types import (
+from ...errors import invalid_value
+from ...model.time_zones import instant_of
+from ...validation.declared_types import (
     BoolType,
     DecimalType,
     FloatType,
@@ -18,16 +18,16 @@ from ..validation.declared_types import (
     Type,
     is_string,
 )
-from ..validation.mismatch import TypeMismatch, mismatch
-from ..values.dates import datetime_text
-from ..values.json_codec import keeping_digits
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...validation.mismatch import TypeMismatch, mismatch
+from ...values.dates import datetime_text
+from ...values.json_codec import keeping_digits
+from ...values.string_format import excerpt
+from ...values.value_types import Value
+from ..times.dates import time_zone
+from ..times.time_parser import read_time_with_format
 from .csv_reader import TITLE_HINT, CSVOptions, plain_amount, read_records
 from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
-from .dates import time_zone
-from .time_parser import read_time_with_format
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""

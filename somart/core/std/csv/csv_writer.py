@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ..errors import invalid_value
-from ..model.row_fields import fields_of
-from ..validation.codecs import current_codecs
-from ..values.json_codec import to_json
-from ..values.string_format import excerpt, text
-from ..values.value_types import Value, Variant
+from ...errors import invalid_value
+from ...model.row_fields import fields_of
+from ...validation.codecs import current_codecs
+from ...values.json_codec import to_json
+from ...values.string_format import excerpt, text
+from ...values.value_types import Value, Variant
+from ..texts.strings import WHITE_SPACE
 from .csv_records import SEPARATORS
-from .strings import WHITE_SPACE
 
 MAX_EMPTY_CELLS = 5_000_000
 """Cells that are filled in for rows that lack a column. Without a bound, a small input with many

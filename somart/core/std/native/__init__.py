@@ -7,8 +7,8 @@ and `as_bool` convert a value to the type of a variable or result.
 
 from __future__ import annotations
 
-from ..higher_order import filter_ as filter
-from ..higher_order import map_ as map
+from ..containers.higher_order import filter_ as filter
+from ..containers.higher_order import map_ as map
 from ..part_builtins import regex_count, regex_match, regex_replace
 from .arguments import as_floats, as_ints, as_list, as_text
 from .bits import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from ...errors import type_error
-from ..bits import modular_power
+from ..numbers.bits import modular_power
 
 
 def band(a: int, b: int) -> int:

@@ -12,9 +12,9 @@ from ...values.arithmetic import truncated_quotient as int_div
 from ...values.arithmetic import truncated_remainder as int_mod
 from ...values.numbers import int_to_float
 from ...values.value_types import Value
-from .. import lists
-from ..numeric import ceil, exp, floor, log, log10, power, round_, sqrt
-from ..randomness import unit
+from ..containers import lists
+from ..numbers.numeric import ceil, exp, floor, log, log10, power, round_, sqrt
+from ..numbers.randomness import unit
 
 __all__ = [
     "abs_",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypeVar, overload
 
 from ...values import Value
-from .. import higher_order
+from ..containers import higher_order
 
 T = TypeVar("T")
 

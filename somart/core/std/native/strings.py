@@ -10,7 +10,7 @@ from ...values.number_coercion import as_float, as_int
 from ...values.string_format import text
 from ...values.value_types import Value
 from ..files import read_text
-from ..strings import str_at, str_eq, str_len
+from ..texts.strings import str_at, str_eq, str_len
 
 __all__ = [
     "len_",

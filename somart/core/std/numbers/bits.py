@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import math
 
-from ..errors import invalid_value, type_error
-from ..values.number_coercion import as_int
-from ..values.numbers import is_big, wrap
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...values.number_coercion import as_int
+from ...values.numbers import is_big, wrap
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 
 _MASK = 2**64 - 1
 

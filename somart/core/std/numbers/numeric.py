@@ -8,16 +8,16 @@ from datetime import datetime
 from decimal import Decimal
 from functools import reduce
 
-from ..errors import invalid_value, type_error
-from ..ops import add
-from ..values.argument_checks import require_args
-from ..values.arithmetic import truncated_quotient
-from ..values.dates import parse_date, parse_datetime
-from ..values.decimals import is_exact_pair, mixed_with_float, rounded
-from ..values.number_coercion import as_float, as_int, read_number
-from ..values.numbers import I64_MAX, I64_MIN, int_to_float
-from ..values.string_format import excerpt, number_text, text
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...ops import add
+from ...values.argument_checks import require_args
+from ...values.arithmetic import truncated_quotient
+from ...values.dates import parse_date, parse_datetime
+from ...values.decimals import is_exact_pair, mixed_with_float, rounded
+from ...values.number_coercion import as_float, as_int, read_number
+from ...values.numbers import I64_MAX, I64_MIN, int_to_float
+from ...values.string_format import excerpt, number_text, text
+from ...values.value_types import Value
 
 
 def abs_(v: Value, *_: Value) -> Value:

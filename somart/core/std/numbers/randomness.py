@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import random as _random
 
-from ..base.system import after_fork
-from ..txn.replay_recording import observe
-from ..txn.transaction import CURRENT
-from ..values.number_coercion import as_int
-from ..values.value_types import Value
+from ...base.system import after_fork
+from ...txn.replay_recording import observe
+from ...txn.transaction import CURRENT
+from ...values.number_coercion import as_int
+from ...values.value_types import Value
 
 generator = _random.Random()
 """The generator behind `random`. Tests of the runtime may replace its state."""

@@ -8,9 +8,9 @@ from base64 import b64encode, urlsafe_b64encode
 from binascii import Error, a2b_base64
 from collections.abc import Callable
 
-from ..errors import invalid_value, type_error
-from ..values.byte_strings import bytes_of
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...values.byte_strings import bytes_of
+from ...values.value_types import Value
 
 _ENCODINGS: dict[str, Callable[[bytes], str]] = {
     "hex": bytes.hex,

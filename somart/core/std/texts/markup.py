@@ -1,8 +1,8 @@
 """Context-aware escaping for the interpolations in `markup("<p>{name}</p>")`.
 
 The compiler wraps each interpolation in the function for its HTML context
-(`somac/resolve/html_contexts.py`). Whatever the value, the result cannot break out of the text or
-attribute that contains it.
+(`somac/resolve/web/html_contexts.py`). Whatever the value, the result cannot break out of the
+text or attribute that contains it.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ import re
 from collections.abc import Callable
 from urllib.parse import quote
 
-from ..values.markup import escaped, is_markup, markup_of
-from ..values.response_marker import STATUS, has_marker
-from ..values.string_format import text
-from ..values.value_types import Value
+from ...values.markup import escaped, is_markup, markup_of
+from ...values.response_marker import STATUS, has_marker
+from ...values.string_format import text
+from ...values.value_types import Value
 
 BLOCKED = "about:invalid"
 """The replacement for a URL that would run code. Browsers do not navigate to it."""

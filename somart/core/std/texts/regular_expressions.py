@@ -10,10 +10,10 @@ from typing import Any
 
 import re2  # type: ignore[import-untyped]
 
-from ..base import limits
-from ..errors import invalid_value, type_error
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...base import limits
+from ...errors import invalid_value, type_error
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 
 _REFERENCE = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
 _UNSUPPORTED = re.compile(r"\(\?<?[=!]|\\[1-9]")

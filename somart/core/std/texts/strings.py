@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from ..errors import invalid_value, type_error
-from ..values.argument_checks import require_args
-from ..values.compare import equal
-from ..values.field_access import split as split_text
-from ..values.markup import escaped, plain
-from ..values.number_coercion import as_int
-from ..values.string_format import excerpt, text
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...values.argument_checks import require_args
+from ...values.compare import equal
+from ...values.field_access import split as split_text
+from ...values.markup import escaped, plain
+from ...values.number_coercion import as_int
+from ...values.string_format import excerpt, text
+from ...values.value_types import Value
 
 WHITE_SPACE = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(
     map(chr, range(0x2000, 0x200B))

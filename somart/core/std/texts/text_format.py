@@ -6,10 +6,10 @@ import math
 import unicodedata
 from decimal import Decimal
 
-from ..errors import invalid_value, type_error
-from ..values.decimals import rounded
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...values.decimals import rounded
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 
 _FORMS = ("NFC", "NFD", "NFKC", "NFKD")
 _DEFAULTS = {"thousands": "", "decimal": ".", "rounding": "half_up"}

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from urllib.parse import quote, unquote
 
-from ..errors import invalid_value
-from ..validation.codecs import current_codecs
-from ..values.form_fields import form_fields
-from ..values.string_format import excerpt, text
-from ..values.value_types import Value
+from ...errors import invalid_value
+from ...validation.codecs import current_codecs
+from ...values.form_fields import form_fields
+from ...values.string_format import excerpt, text
+from ...values.value_types import Value
 
 
 def url_encode(value: Value, *_: Value) -> str:

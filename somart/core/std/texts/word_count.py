@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from ..errors import SomaError, type_error
-from ..values.value_types import Value
+from ...errors import SomaError, type_error
+from ...values.value_types import Value
 from .strings import WHITE_SPACE
 
 _WORD = re.compile(f"[^{re.escape(WHITE_SPACE)}]+")

@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..txn.replay_recording import Recording, observe
-from ..txn.transaction import waiting
-from ..values.number_coercion import as_int
-from ..values.value_types import Value
+from ...txn.replay_recording import Recording, observe
+from ...txn.transaction import waiting
+from ...values.number_coercion import as_int
+from ...values.value_types import Value
 
 SECONDS_A_DAY = 86_400
 

@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, date, datetime, timedelta, tzinfo
 
-from ..errors import invalid_value
-from ..model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
-from ..values.dates import datetime_text, parse_date, parse_datetime, parse_uuid
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...errors import invalid_value
+from ...model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
+from ...values.dates import datetime_text, parse_date, parse_datetime, parse_uuid
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 from .clock import now_ms
 
 _DAY_MS = 86_400_000

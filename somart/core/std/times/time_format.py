@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, tzinfo
 
-from ..errors import invalid_value, type_error
-from ..model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
-from ..values.dates import parse_date, parse_datetime
-from ..values.string_format import excerpt
-from ..values.value_types import Value
+from ...errors import invalid_value, type_error
+from ...model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
+from ...values.dates import parse_date, parse_datetime
+from ...values.string_format import excerpt
+from ...values.value_types import Value
 from .time_parser import AmbiguousTime, read_time, read_time_with_format
 
 

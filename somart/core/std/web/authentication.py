@@ -11,23 +11,23 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from typing import TypeVar
 
-from .. import parts
-from ..context.access_checks import CHECKED_PASSWORDS, PasswordResults
-from ..context.call_context import CAUSE
-from ..errors import SomaError, type_error
-from ..executor.app import current_app
-from ..http.auth import passwords
-from ..model.user_prefixes import reserved_prefixes
-from ..ops import refused
-from ..policies.rights import notes_of
-from ..storage.rows import TableEntry
-from ..txn.replay_recording import observe
-from ..txn.sessions import CURRENT_SESSIONS
-from ..txn.transaction import CURRENT
-from ..validation.claims import wire_claims
-from ..values.json_codec import to_json
-from ..values.value_types import Value
-from .randomness import generator
+from ... import parts
+from ...context.access_checks import CHECKED_PASSWORDS, PasswordResults
+from ...context.call_context import CAUSE
+from ...errors import SomaError, type_error
+from ...executor.app import current_app
+from ...http.auth import passwords
+from ...model.user_prefixes import reserved_prefixes
+from ...ops import refused
+from ...policies.rights import notes_of
+from ...storage.rows import TableEntry
+from ...txn.replay_recording import observe
+from ...txn.sessions import CURRENT_SESSIONS
+from ...txn.transaction import CURRENT
+from ...validation.claims import wire_claims
+from ...values.json_codec import to_json
+from ...values.value_types import Value
+from ..numbers.randomness import generator
 
 T = TypeVar("T")
 

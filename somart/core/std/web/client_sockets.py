@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, TypeGuard
 from urllib.parse import SplitResult, urlsplit
 
-from ..base.url_credentials import redacted
+from ...base.url_credentials import redacted
 
 if TYPE_CHECKING:
     import trio

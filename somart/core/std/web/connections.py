@@ -14,22 +14,22 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from ..base.log_escaping import printable
-from ..base.url_credentials import redacted
-from ..context.call_context import BUS
-from ..context.external_effects import begin_effect
-from ..errors import SomaError, type_error
-from ..executor.app import current_app
-from ..txn.transaction import CURRENT, check_final, reject_in_dry_run
-from ..values.json_codec import parse_if_json
-from ..values.string_format import text
-from ..values.value_types import Value
+from ...base.log_escaping import printable
+from ...base.url_credentials import redacted
+from ...context.call_context import BUS
+from ...context.external_effects import begin_effect
+from ...errors import SomaError, type_error
+from ...executor.app import current_app
+from ...txn.transaction import CURRENT, check_final, reject_in_dry_run
+from ...values.json_codec import parse_if_json
+from ...values.string_format import text
+from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 
 if TYPE_CHECKING:
 
-    from ..bus.program_links import Links
-    from ..executor.app import App
+    from ...bus.program_links import Links
+    from ...executor.app import App
 
 _FIRST_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS = 0.1, 5.0
 
@@ -53,8 +53,8 @@ async def link(*args: Value) -> dict[str, Value]:
 
     The link reconnects when it breaks, for as long as the event loop runs.
     """
-    from ..bus.channel import LinkError
-    from ..protocols.wire.cluster_options import split_address
+    from ...bus.channel import LinkError
+    from ...protocols.wire.cluster_options import split_address
 
     if not args or type(args[0]) is not str or split_address(args[0]) is None:
         raise type_error('connect("host:port")')
@@ -85,10 +85,10 @@ def _unprotected_links(app: App) -> Links:
     import random
     import secrets
 
-    from ..bus.program_links import Links
-    from ..protocols.wire.cluster_config import ClusterConfig
-    from ..protocols.wire.handshake import Hello
-    from ..protocols.wire.transport_security import BusSecurity
+    from ...bus.program_links import Links
+    from ...protocols.wire.cluster_config import ClusterConfig
+    from ...protocols.wire.handshake import Hello
+    from ...protocols.wire.transport_security import BusSecurity
 
     instance = f"{app.spec.name}-{secrets.token_hex(8)}"
     return Links(
@@ -142,8 +142,8 @@ async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
 
 async def _listen(app: App, socket: WebSocket) -> None:
     """Call a handler for each message. The feed is anonymous, and errors keep it open."""
-    from ..validation.dispatcher import Dispatcher, Principal
-    from ..validation.handler_signature import ValidationError
+    from ...validation.dispatcher import Dispatcher, Principal
+    from ...validation.handler_signature import ValidationError
 
     dispatcher = Dispatcher(app.spec)
     async with socket.stream, aclosing(socket.messages()) as messages:

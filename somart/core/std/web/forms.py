@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from datetime import UTC
 
-from ..errors import invalid_value, type_error
-from ..model.stored_types import SUBMISSION
-from ..model.time_zones import UnknownZone, zone_of
-from ..validation.codecs import current_codecs
-from ..validation.form_submission import bound_form
-from ..validation.form_values import filled_form, form_record
-from ..values import Value, text
+from ...errors import invalid_value, type_error
+from ...model.stored_types import SUBMISSION
+from ...model.time_zones import UnknownZone, zone_of
+from ...validation.codecs import current_codecs
+from ...validation.form_submission import bound_form
+from ...validation.form_values import filled_form, form_record
+from ...values import Value, text
 
 _USAGE = "new_form(T, values, zone) takes a record type and a record"
 _BIND_USAGE = "bind_form(form, row) takes a Form and a record"

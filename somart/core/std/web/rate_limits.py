@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ..errors import SomaError, type_error
-from ..executor.app import current_app
-from ..http.rate_keys import counted_key
-from ..model.rate_limits import RESET_BUILTIN, key_name, limits_to_reset
-from ..txn.rate_counters import counter_id, declared_limits, reset
-from ..txn.transaction import CURRENT, fetched
-from ..values import Value
+from ...errors import SomaError, type_error
+from ...executor.app import current_app
+from ...http.access.rate_keys import counted_key
+from ...model.rate_limits import RESET_BUILTIN, key_name, limits_to_reset
+from ...txn.rate_counters import counter_id, declared_limits, reset
+from ...txn.transaction import CURRENT, fetched
+from ...values import Value
 
 
 async def reset_rate_limit(owner: Value, keys: Value, *_: Value) -> None:

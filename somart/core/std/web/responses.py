@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 
-from ..model.header_syntax import CONTROL_CHARACTER
-from ..txn.error_values import unhandled_error
-from ..values.markup import with_htmx
-from ..values.response_marker import SET_COOKIE, STATUS, STREAM
-from ..values.string_format import text
-from ..values.value_types import Value
+from ...model.header_syntax import CONTROL_CHARACTER
+from ...txn.outcomes.error_values import unhandled_error
+from ...values.markup import with_htmx
+from ...values.response_marker import SET_COOKIE, STATUS, STREAM
+from ...values.string_format import text
+from ...values.value_types import Value
 
 _LOCAL_PATH = re.compile(r"/(?![/\\])[^\x00-\x1f\x7f]*")
 """Browsers read `//host` and `/\\host` as another site, also with a tab or line break inside."""

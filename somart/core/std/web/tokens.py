@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from .. import parts
-from ..context.call_context import UNDER_TEST
-from ..errors import SomaError
-from ..executor.app import current_app
-from ..http.auth import passwords
-from ..http.auth.secrets import MissingSecret, environment_of
-from ..txn.replay_recording import observe
-from ..txn.transaction import CURRENT
-from ..values.value_types import Value
+from ... import parts
+from ...context.call_context import UNDER_TEST
+from ...errors import SomaError
+from ...executor.app import current_app
+from ...http.auth import passwords
+from ...http.auth.secrets import MissingSecret, environment_of
+from ...txn.replay_recording import observe
+from ...txn.transaction import CURRENT
+from ...values.value_types import Value
+from ..times.clock import now
 from .authentication import given_claims, user_and_roles
-from .clock import now
 
 _RESERVED = frozenset({"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "gen", "roles"})
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..storage.rows import is_reserved_key
+from ...storage.rows import is_reserved_key
 
 BY_ARRIVAL = ".since:Int"
 

@@ -6,24 +6,24 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, cast, overload
 
-from ..context.call_context import CallContext
-from ..errors import illegal_transition, invalid_value, type_error
-from ..model.program_spec import Prop, TimerInfo, TransitionSpec
-from ..model.slot_properties import SlotRules
-from ..model.timeout_identity import keyed_timeouts
-from ..model.workflow_spec import is_generated
-from ..ops import refused
-from ..storage.entities import Entities, MachineLayout
-from ..storage.indexes import index_of
-from ..storage.interface import Reader, TableHandle
-from ..storage.rows import TableEntry, is_reserved_key
-from ..values import Value, operand_type_name, text
-from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
+from ...context.call_context import CallContext
+from ...errors import illegal_transition, invalid_value, type_error
+from ...model.program_spec import Prop, TimerInfo, TransitionSpec
+from ...model.slot_properties import SlotRules
+from ...model.timeout_identity import keyed_timeouts
+from ...model.workflow_spec import is_generated
+from ...ops import refused
+from ...storage.entities import Entities, MachineLayout
+from ...storage.indexes import index_of
+from ...storage.interface import Reader, TableHandle
+from ...storage.rows import TableEntry, is_reserved_key
+from ...values import Value, operand_type_name, text
+from ...values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
+from ..outbox.run_host import MachineRuns
+from ..outcomes.caught_failures import result_of, unless_failed
+from ..owner import Owner, RowGuard, StorageHost
+from ..transaction import CURRENT, Transaction, fetched
 from .arrivals import BY_ARRIVAL, arrival_key
-from .caught_failures import result_of, unless_failed
-from .owner import Owner, RowGuard, StorageHost
-from .run_host import MachineRuns
-from .transaction import CURRENT, Transaction, fetched
 
 SINCE = ".#since"
 """The name suffix of the tables that record when entities entered their states."""

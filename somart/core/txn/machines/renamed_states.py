@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ..storage.entities import Entities, HistoryRecord, OverdueEntities, StateSummary
-from ..storage.interface import Reader
+from ...storage.entities import Entities, HistoryRecord, OverdueEntities, StateSummary
+from ...storage.interface import Reader
 
 
 class RenamedEntities:

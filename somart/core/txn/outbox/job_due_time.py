@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from ..base import limits
-from ..errors import invalid_value, type_error
-from ..values import Value, text
-from ..values.dates import parse_datetime
+from ...base import limits
+from ...errors import invalid_value, type_error
+from ...values import Value, text
+from ...values.dates import parse_datetime
 
 _YEAR_MS = 31_556_952_000
 _INSTANT = "a number or a DateTime"

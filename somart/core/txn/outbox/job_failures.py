@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from ..base.url_credentials import redacted
-from ..context.job_context import ATTEMPT, names_error
-from ..errors import SomaError
-from ..values import Value, text
-from ..values.response_marker import STATUS, has_marker
-from .caught_failures import unless_failed
+from ...base.url_credentials import redacted
+from ...context.job_context import ATTEMPT, names_error
+from ...errors import SomaError
+from ...values import Value, text
+from ...values.response_marker import STATUS, has_marker
+from ..outcomes.caught_failures import unless_failed
 from .job_outbox import CALL, Job
 
 Failure = dict[str, Value]

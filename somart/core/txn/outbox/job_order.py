@@ -10,17 +10,17 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 
-from ..base import limits
-from ..storage.fetching import gather
-from ..storage.index_ranges import IndexUnusable, select
-from ..storage.indexes import key_of
-from ..storage.interface import KeyRange, Reader, RowKey, TableHandle
-from ..storage.rows import Key, TableEntry
+from ...base import limits
+from ...storage.fetching import gather
+from ...storage.index_ranges import IndexUnusable, select
+from ...storage.indexes import key_of
+from ...storage.interface import KeyRange, Reader, RowKey, TableHandle
+from ...storage.rows import Key, TableEntry
+from ..loop_extension import LoopExtension, Stage
+from ..owner import StorageHost
+from ..transaction import Transaction, fetched
 from .job_outbox import BY_POSITION, UNNUMBERED, Job, decode_job, job_entry
 from .job_ranks import PER_MILLISECOND, POSITION, order_end, order_key_of
-from .loop_extension import LoopExtension, Stage
-from .owner import StorageHost
-from .transaction import Transaction, fetched
 
 COUNTER = "o"
 """The kind of row in a table of attempts that holds the last sequence number of an order key."""

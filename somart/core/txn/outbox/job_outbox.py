@@ -12,23 +12,23 @@ from dataclasses import dataclass, replace
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..base import limits
-from ..base.key_digest import key_digest
-from ..base.log_escaping import masked
-from ..base.url_credentials import without_url_paths
-from ..context.call_context import Identity, JobAudience, job_identity
-from ..context.external_effects import OUTCOME_UNKNOWN
-from ..errors import CONCEALED, SomaError, UnreadFile, without_database
-from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.index_ranges import IndexRange, IndexUnusable, select
-from ..storage.indexes import Index, index_of
-from ..storage.interface import KeyRange, Placing, Reader, TableHandle
-from ..storage.internal_queries import indexed_rows
-from ..storage.rows import Item, Key, TableEntry
-from ..storage.value_codec import storable
-from ..values import Value, Variant, text
-from ..values.file_references import described
-from ..values.string_format import excerpt
+from ...base import limits
+from ...base.key_digest import key_digest
+from ...base.log_escaping import masked
+from ...base.url_credentials import without_url_paths
+from ...context.call_context import Identity, JobAudience, job_identity
+from ...context.external_effects import OUTCOME_UNKNOWN
+from ...errors import CONCEALED, SomaError, UnreadFile, without_database
+from ...model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
+from ...storage.index_ranges import IndexRange, IndexUnusable, select
+from ...storage.indexes import Index, index_of
+from ...storage.interface import KeyRange, Placing, Reader, TableHandle
+from ...storage.internal_queries import indexed_rows
+from ...storage.rows import Item, Key, TableEntry
+from ...storage.value_codec import storable
+from ...values import Value, Variant, text
+from ...values.file_references import described
+from ...values.string_format import excerpt
 from .job_ranks import (
     DEAD,
     MANY_KEYS,
@@ -43,8 +43,8 @@ from .job_ranks import (
 )
 
 if TYPE_CHECKING:
-    from .stored_callers import StoredCallers
-    from .transaction import Transaction
+    from ..stored_callers import StoredCallers
+    from ..transaction import Transaction
 
 OUTBOX = "#outbox"
 ATTEMPTS, OWN_ATTEMPTS = "#attempts", "#own_attempts"

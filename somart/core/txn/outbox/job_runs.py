@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from ..storage.fetching import gather
-from ..storage.interface import Reader, TableHandle
-from ..storage.rows import Key, TableEntry
+from ...storage.fetching import gather
+from ...storage.interface import Reader, TableHandle
+from ...storage.rows import Key, TableEntry
+from ..transaction import CURRENT
 from .job_outbox import job_id_of
-from .transaction import CURRENT
 
 
 class Position(NamedTuple):

@@ -15,13 +15,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..base import limits
-from ..base.key_digest import key_digest
-from ..errors import SomaError, type_error
-from ..storage.interface import TableHandle
-from ..storage.rows import Key, TableEntry
-from ..storage.value_codec import encode, storable
-from ..values import Value, text
+from ...base import limits
+from ...base.key_digest import key_digest
+from ...errors import SomaError, type_error
+from ...storage.interface import TableHandle
+from ...storage.rows import Key, TableEntry
+from ...storage.value_codec import encode, storable
+from ...values import Value, text
+from ..transaction import CURRENT
 from .job_outbox import (
     ANSWER,
     ATTEMPT,
@@ -36,10 +37,9 @@ from .job_outbox import (
 )
 from .job_runs import JobRun
 from .ledger_records import attempt_of
-from .transaction import CURRENT
 
 if TYPE_CHECKING:
-    from .owner import StorageHost
+    from ..owner import StorageHost
 
 STATUSES = "#job_status"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ..base.key_digest import key_digest
-from ..storage.rows import TableEntry
+from ...base.key_digest import key_digest
+from ...storage.rows import TableEntry
 
 RATE = "l"
 

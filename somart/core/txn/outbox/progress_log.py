@@ -17,15 +17,15 @@ from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..base import limits
-from ..base.key_digest import key_digest
-from ..storage.interface import HintSource, KeyRange, Reader, TableHandle
-from ..storage.rows import Key, TableEntry
-from ..values import Value
-from ..values.json_codec import to_json
+from ...base import limits
+from ...base.key_digest import key_digest
+from ...storage.interface import HintSource, KeyRange, Reader, TableHandle
+from ...storage.rows import Key, TableEntry
+from ...values import Value
+from ...values.json_codec import to_json
 
 if TYPE_CHECKING:
-    from .transaction import Transaction
+    from ..transaction import Transaction
 
 PROGRESS = ".#progress"
 """The suffix of the table's name."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
-from ..storage.interface import TableHandle
-from ..values import Value
+from ...storage.interface import TableHandle
+from ...values import Value
 from .job_outbox import Job
 
 

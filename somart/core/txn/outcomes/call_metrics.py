@@ -15,11 +15,11 @@ from contextlib import contextmanager
 from time import perf_counter
 from typing import Any, NamedTuple
 
-from ..base import limits
-from ..base.log_escaping import printable
-from ..base.url_credentials import without_url_paths
-from ..context.call_context import LATER, CallContext
-from ..errors import (
+from ...base import limits
+from ...base.log_escaping import printable
+from ...base.url_credentials import without_url_paths
+from ...context.call_context import LATER, CallContext
+from ...errors import (
     DEPOSED,
     FINAL,
     REQUIRE_FAILED,
@@ -28,9 +28,9 @@ from ..errors import (
     required_reason,
     without_database,
 )
-from ..model.error_location import callers, locate
-from ..model.program_spec import SourceMap
-from ..storage.rows import slot_of
+from ...model.error_location import callers, locate
+from ...model.program_spec import SourceMap
+from ...storage.rows import slot_of
 
 BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),

@@ -13,11 +13,11 @@ from collections.abc import Callable
 from functools import wraps
 from inspect import isawaitable
 
-from ..base import limits
-from ..errors import SomaError, as_soma_error, error_status, type_error
-from ..ops import failed
-from ..values import Value
-from .transaction import CURRENT, CaughtFailure
+from ...base import limits
+from ...errors import SomaError, as_soma_error, error_status, type_error
+from ...ops import failed
+from ...values import Value
+from ..transaction import CURRENT, CaughtFailure
 
 _IN_TESTS: dict[int, CaughtFailure] = {}
 """The failures that tests have caught. Unlike a handler, a test outlives its transactions."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..errors import SomaError, type_error
-from ..values import Value
-from .transaction import CURRENT
+from ...errors import SomaError, type_error
+from ...values import Value
+from ..transaction import CURRENT
 
 _REMEMBERED = 16
 """A page is searched for each error, so a loop of failing calls keeps only the latest."""

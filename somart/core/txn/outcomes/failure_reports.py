@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 import traceback
 
-from ..base.error_tracking import FAILURES
-from ..base.exception_summary import ExceptionSummary, stand_in, summarize
-from ..base.log_escaping import HIDDEN, printable
-from ..base.url_credentials import without_url_paths
-from ..context import trace_context
-from ..context.call_context import CAUSE
-from ..errors import CONCEALED, SomaError, without_database
-from ..model.error_location import call_stack
-from ..model.program_spec import SourceMap
-from ..model.step_labels import handler_label, labelled
+from ...base.error_tracking import FAILURES
+from ...base.exception_summary import ExceptionSummary, stand_in, summarize
+from ...base.log_escaping import HIDDEN, printable
+from ...base.url_credentials import without_url_paths
+from ...context import trace_context
+from ...context.call_context import CAUSE
+from ...errors import CONCEALED, SomaError, without_database
+from ...model.error_location import call_stack
+from ...model.program_spec import SourceMap
+from ...model.step_labels import handler_label, labelled
 
 _PART_OF_URL = re.compile(r"(?<=url: )/\S*|(?<=\S)\?[\w%.\[\]-]+=\S*")
 """A path without its host, as `requests` and urllib3 quote it, or a query."""

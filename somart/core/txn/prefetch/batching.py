@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any
 
-from ..base import limits
-from ..errors import SomaError
-from ..ops import truthy
-from ..storage.fetching import combined
-from ..storage.interface import NotFetched
-from ..values import Lambda, Value
+from ...base import limits
+from ...errors import SomaError
+from ...ops import truthy
+from ...storage.fetching import combined
+from ...storage.interface import NotFetched
+from ...values import Lambda, Value
+from ..preempt import paced
+from ..transaction import CURRENT, fetch
 from . import read_ahead
-from .preempt import paced
-from .transaction import CURRENT, fetch
 
 Test = Callable[[Value], bool]
 Running = Coroutine[NotFetched, None, Value]

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple, Protocol
 
-from ..storage.cursor import Row
-from ..storage.index_ranges import IndexRange
-from ..storage.interface import TableHandle
-from ..values import Value
+from ...storage.cursor import Row
+from ...storage.index_ranges import IndexRange
+from ...storage.interface import TableHandle
+from ...values import Value
+from ..transaction import Transaction
 from .row_decoder import RowDecoder
-from .transaction import Transaction
 
 
 class Listing(NamedTuple):

@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, TypeVar, cast
 
-from ..base import limits
-from ..context.call_context import CAUSE, CallContext
-from ..storage.interface import RowKey, TableHandle
-from ..storage.rows import HeaderKey, Key, distinct_rows
-from ..values import Value, text
+from ...base import limits
+from ...context.call_context import CAUSE, CallContext
+from ...storage.interface import RowKey, TableHandle
+from ...storage.rows import HeaderKey, Key, distinct_rows
+from ...values import Value, text
+from ..transaction import CURRENT, Transaction
 from .rehearsal import LoopRehearsal
-from .transaction import CURRENT, Transaction
 
 T = TypeVar("T")
 KeyMethod = Callable[..., None]

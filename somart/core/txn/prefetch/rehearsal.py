@@ -15,15 +15,15 @@ from contextvars import copy_context
 from copy import copy
 from typing import Any
 
-from ..base import limits
-from ..context.call_context import CAUSE, CallerIdentity
-from ..storage.interface import NotFetched, TableHandle, TransactionReader
-from ..storage.overlay import Overlay
-from ..storage.readers import header_of
-from ..storage.rows import Key, TableEntry
-from ..values import Value
-from .replay_recording import stop_recording
-from .transaction import CURRENT, Abandoned, Allowance, Transaction
+from ...base import limits
+from ...context.call_context import CAUSE, CallerIdentity
+from ...storage.interface import NotFetched, TableHandle, TransactionReader
+from ...storage.overlay import Overlay
+from ...storage.readers import header_of
+from ...storage.rows import Key, TableEntry
+from ...values import Value
+from ..replay_recording import stop_recording
+from ..transaction import CURRENT, Abandoned, Allowance, Transaction
 
 Running = Coroutine[NotFetched, None, Value]
 Body = Callable[..., Running]

@@ -6,10 +6,10 @@ from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Any, TypedDict
 
-from ..model.normalizer import Convert, unchanged
-from ..model.stored_types import ANY, StoredTypes, TypeName
-from ..storage.value_codec import encode, fast_encoder
-from ..values import Value, Variant
+from ...model.normalizer import Convert, unchanged
+from ...model.stored_types import ANY, StoredTypes, TypeName
+from ...storage.value_codec import encode, fast_encoder
+from ...values import Value, Variant
 
 _PYTHON_TYPES: dict[str, Any] = {"String": str, "Int": int, "Bool": bool}
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any
 
-from ..values import Value
+from ...values import Value
+from ..transaction import Transaction, fetched
 from .slot import Keys, ReleasedMethods, Slot, Values
-from .transaction import Transaction, fetched
 
 if TYPE_CHECKING:
-    from .entity_state_machine import Machine
+    from ..machines.entity_state_machine import Machine
 
 
 class SharedSlot(ReleasedMethods):

@@ -9,27 +9,27 @@ from functools import partial
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..base import limits
-from ..errors import SomaError, UnreadFile, invalid_value, type_error
-from ..model.slot_properties import SlotRules
-from ..model.stored_types import StoredTypes
-from ..storage.fetching import gather
-from ..storage.interface import NotFetched, TableHandle
-from ..storage.rows import Key, TableEntry, slot_of
-from ..values import Value
-from ..values.file_references import (
+from ...base import limits
+from ...errors import SomaError, UnreadFile, invalid_value, type_error
+from ...model.slot_properties import SlotRules
+from ...model.stored_types import StoredTypes
+from ...storage.fetching import gather
+from ...storage.interface import NotFetched, TableHandle
+from ...storage.rows import Key, TableEntry, slot_of
+from ...values import Value
+from ...values.file_references import (
     ID_PREFIX,
     FileReference,
     reference_of,
     referenced_files,
     replace_references,
 )
-from .loop_extension import LoopExtension, Stage
-from .transaction import CURRENT, Transaction, fetched
+from ..loop_extension import LoopExtension, Stage
+from ..transaction import CURRENT, Transaction, fetched
 
 if TYPE_CHECKING:
-    from ..storage.interface import Store
-    from .owner import SlotSpec
+    from ...storage.interface import Store
+    from ..owner import SlotSpec
 
 FILES, CHUNKS = "#files", "#chunks"
 CHUNK_BYTES = 128 * 1024

@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from ..errors import invalid_value, type_error
-from ..storage.overlay import first_of_range
-from ..values import Value, text
-from ..values.string_format import excerpt
-from .owner import Owner, SlotSpec
+from ...errors import invalid_value, type_error
+from ...storage.overlay import first_of_range
+from ...values import Value, text
+from ...values.string_format import excerpt
+from ..owner import Owner, SlotSpec
 from .slot import Keys, Slot, Values, page
 
 CANONICAL_INT = re.compile(r"0|-?[1-9][0-9]*")

@@ -9,11 +9,11 @@ import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from ..model.query import EQUAL, KEY, PREFIX, Comparison
-from ..storage.interface import KeyRange
-from ..values import Value
-from ..values.slot_keys import escaped
-from ..values.string_order import ends_in_microseconds
+from ...model.query import EQUAL, KEY, PREFIX, Comparison
+from ...storage.interface import KeyRange
+from ...values import Value
+from ...values.slot_keys import escaped
+from ...values.string_order import ends_in_microseconds
 
 _SURROGATES = range(0xD800, 0xE000)
 _HIGHEST = chr(sys.maxunicode)

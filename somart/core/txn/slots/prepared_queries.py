@@ -10,19 +10,19 @@ from functools import cached_property, partial
 from operator import attrgetter
 from typing import NamedTuple, Protocol, cast
 
-from ..model import query as q
-from ..model.query_plan import Plan, Route
-from ..storage.cursor import Cursor, Group, Row, count, groups
-from ..storage.fetching import gather
-from ..storage.index_ranges import IndexRange, IndexUnusable
-from ..storage.interface import ALL, TableHandle
-from ..storage.rows import Item
-from ..values import Value
-from . import preempt
-from .fetched_tables import Listing, ListingCursor, fetched_table
+from ...model import query as q
+from ...model.query_plan import Plan, Route
+from ...storage.cursor import Cursor, Group, Row, count, groups
+from ...storage.fetching import gather
+from ...storage.index_ranges import IndexRange, IndexUnusable
+from ...storage.interface import ALL, TableHandle
+from ...storage.rows import Item
+from ...values import Value
+from .. import preempt
+from ..prefetch.fetched_tables import Listing, ListingCursor, fetched_table
+from ..transaction import CURRENT, ReadOnlyTransaction, fetched
 from .key_ranges import KeyBounds
 from .range_selectors import Operands, Ranges, RangeSelectors, Selector
-from .transaction import CURRENT, ReadOnlyTransaction, fetched
 
 
 class Queried(Protocol):

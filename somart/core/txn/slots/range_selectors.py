@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
-from ..model import query as q
-from ..model.query_plan import Access, Index, Route, intersected_column, shape_of
-from ..storage.index_ranges import IndexRange, IndexUnusable, intersected
-from ..storage.interface import ALL
-from ..values import Value
-from ..values.markup import plain
+from ...model import query as q
+from ...model.query_plan import Access, Index, Route, intersected_column, shape_of
+from ...storage.index_ranges import IndexRange, IndexUnusable, intersected
+from ...storage.interface import ALL
+from ...values import Value
+from ...values.markup import plain
 from .key_ranges import KeyBounds
 from .slot_index import SlotIndex
 

@@ -14,18 +14,18 @@ from sys import maxsize
 from types import FunctionType
 from typing import Any
 
-from ..base import limits
-from ..errors import FAILURES
-from ..model.index_spec import FIELD, STATE, Column, IndexSpec
-from ..model.query import EQUAL, Columns, Comparison
-from ..model.row_fields import sort_rows
-from ..ops import truthy
-from ..storage.cursor import Cursor
-from ..storage.index_ranges import IndexUnusable
-from ..values import Lambda, Value
-from ..values.number_coercion import as_int
-from .replay_recording import is_recording_active
-from .transaction import CURRENT, fetched
+from ...base import limits
+from ...errors import FAILURES
+from ...model.index_spec import FIELD, STATE, Column, IndexSpec
+from ...model.query import EQUAL, Columns, Comparison
+from ...model.row_fields import sort_rows
+from ...ops import truthy
+from ...storage.cursor import Cursor
+from ...storage.index_ranges import IndexUnusable
+from ...values import Lambda, Value
+from ...values.number_coercion import as_int
+from ..replay_recording import is_recording_active
+from ..transaction import CURRENT, fetched
 
 _STATE_OF = "state of "
 

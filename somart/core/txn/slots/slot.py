@@ -9,10 +9,10 @@ from functools import cached_property, partial, partialmethod
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
-from .. import ops
-from ..base import limits
-from ..context.call_context import BY_HAND
-from ..errors import (
+from ... import ops
+from ...base import limits
+from ...context.call_context import BY_HAND
+from ...errors import (
     FAILURES,
     REQUIRE_FAILED,
     TYPE,
@@ -20,18 +20,18 @@ from ..errors import (
     invalid_value,
     require_failed,
 )
-from ..model.index_spec import IndexSpec, parse_index
-from ..model.query import INT_KEY, KEY, Comparison, key_columns
-from ..model.slot_properties import rules_of
-from ..model.stored_types import parse_type
-from ..storage.fetching import gather
-from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
-from ..storage.rows import IncrementEntry, Item, Key, TableEntry, is_reserved_key
-from ..storage.value_codec import encode, storable
-from ..values import Value, text
-from ..values.json_codec import looks_like_json
-from ..values.number_coercion import as_int
-from ..values.slot_keys import (
+from ...model.index_spec import IndexSpec, parse_index
+from ...model.query import INT_KEY, KEY, Comparison, key_columns
+from ...model.slot_properties import rules_of
+from ...model.stored_types import parse_type
+from ...storage.fetching import gather
+from ...storage.interface import ALL, KeyRange, NotFetched, TableHandle
+from ...storage.rows import IncrementEntry, Item, Key, TableEntry, is_reserved_key
+from ...storage.value_codec import encode, storable
+from ...values import Value, text
+from ...values.json_codec import looks_like_json
+from ...values.number_coercion import as_int
+from ...values.slot_keys import (
     AFTER_ESCAPED,
     ESCAPE,
     escaped,
@@ -40,19 +40,19 @@ from ..values.slot_keys import (
     plain_key,
     unescaped,
 )
-from .eviction_cursor import EvictionCursor
+from ..eviction_cursor import EvictionCursor
+from ..owner import Owner, ReferenceGuard, RowGuard, SlotSpec
+from ..prefetch.row_decoder import RowDecoder
+from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
-from .owner import Owner, ReferenceGuard, RowGuard, SlotSpec
 from .released_queries import released_index, released_query
-from .row_decoder import RowDecoder
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
-from .transaction import CURRENT, Transaction, drive
 from .unique_fields import UniqueFields
 
 if TYPE_CHECKING:
-    from .entity_state_machine import Machine
-    from .translation import RowTranslation
+    from ..machines.entity_state_machine import Machine
+    from ..translation import RowTranslation
 
 _UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
 """The exceptions after which an operation must have had no effect."""
@@ -144,7 +144,7 @@ class Slot(ReleasedMethods):
         types, row = self._spec.types, parse_type(self._type).row
         self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row, reads=False))
         if types.is_translated(row) or types.has_older_forms(row):
-            from .translation import RowTranslation
+            from ..translation import RowTranslation
 
             found = RowTranslation(types, row)
             self._translation, self.view = found, found.view
@@ -168,7 +168,7 @@ class Slot(ReleasedMethods):
 
     def convert_reads(self, convert: Callable[[Value], Value]) -> None:
         """Pass each stored row through a function before the program sees it."""
-        from .translation import RowTranslation
+        from ..translation import RowTranslation
 
         if (translation := self._translation) is None:
             translation = RowTranslation(self._spec.types, parse_type(self._type).row)

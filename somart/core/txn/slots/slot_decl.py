@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
 
-from ..model.program_spec import Prop
-from ..model.query import Columns
-from .owner import Owner, SlotSpec
+from ...model.program_spec import Prop
+from ...model.query import Columns
+from ..owner import Owner, SlotSpec
 from .slot import Slot
 
 if TYPE_CHECKING:

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from ..model.index_spec import EXPRESSION, STATE, Column, IndexSpec
-from ..model.row_expression import tree_of
-from ..storage.index_expressions import revision_of
-from ..storage.index_ranges import Comparison, IndexRange, IndexUnusable, prefix_selector, select
-from ..storage.indexes import index_of
-from ..storage.interface import Store, TableHandle
-from ..values import Value
+from ...model.index_spec import EXPRESSION, STATE, Column, IndexSpec
+from ...model.row_expression import tree_of
+from ...storage.index_expressions import revision_of
+from ...storage.index_ranges import Comparison, IndexRange, IndexUnusable, prefix_selector, select
+from ...storage.indexes import index_of
+from ...storage.interface import Store, TableHandle
+from ...values import Value
 
 if TYPE_CHECKING:
-    from .entity_state_machine import Machine
-    from .translation import RowTranslation
+    from ..machines.entity_state_machine import Machine
+    from ..translation import RowTranslation
 
 
 class SlotIndex:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import lru_cache
 
-from ..base import limits
-from ..model import query as q
-from ..model.index_spec import IndexSpec
-from ..model.plan_text import parse_paths, parse_shape, shape_text
-from ..model.query_plan import Clause, Index, Layout, Plan, shape_of
+from ...base import limits
+from ...model import query as q
+from ...model.index_spec import IndexSpec
+from ...model.plan_text import parse_paths, parse_shape, shape_text
+from ...model.query_plan import Clause, Index, Layout, Plan, shape_of
 from .prepared_queries import PreparedQuery, Queried
 from .range_selectors import RangeSelectors
 from .slot_index import SlotIndex

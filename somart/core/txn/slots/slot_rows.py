@@ -10,21 +10,21 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, cast
 
-from ..storage.index_ranges import IndexPage, IndexRange
-from ..storage.indexes import key_of
-from ..storage.interface import (
+from ...storage.index_ranges import IndexPage, IndexRange
+from ...storage.indexes import key_of
+from ...storage.interface import (
     ALL,
     KeyRange,
     Reader,
     TableHandle,
     TransactionReader,
 )
-from ..storage.rows import Item, Key
-from ..values import Lambda, Value
-from . import batching
+from ...storage.rows import Item, Key
+from ...values import Lambda, Value
+from ..prefetch import batching
+from ..transaction import CURRENT, fetched
 from .async_slot import SharedSlot
 from .slot import Slot
-from .transaction import CURRENT, fetched
 
 
 class SlotRows:

@@ -11,17 +11,17 @@ from time import perf_counter
 from types import FunctionType
 from typing import Any
 
-from ..context.call_context import SYSTEM
-from ..errors import FAILURES
-from ..storage.index_ranges import IndexRange, IndexUnusable
-from ..storage.rows import Item, TableEntry
-from ..values import Value, text
-from ..values.slot_keys import plain_key
-from .entity_state_machine import Machine
-from .fetched_tables import Listing, fetched_table
-from .row_decoder import RowDecoder
+from ...context.call_context import SYSTEM
+from ...errors import FAILURES
+from ...storage.index_ranges import IndexRange, IndexUnusable
+from ...storage.rows import Item, TableEntry
+from ...values import Value, text
+from ...values.slot_keys import plain_key
+from ..machines.entity_state_machine import Machine
+from ..prefetch.fetched_tables import Listing, fetched_table
+from ..prefetch.row_decoder import RowDecoder
+from ..transaction import Transaction
 from .slot import Slot
-from .transaction import Transaction
 
 _STATES = RowDecoder()
 _NOT_COUNTED: tuple[type[Exception], ...] = (IndexUnusable, *FAILURES)

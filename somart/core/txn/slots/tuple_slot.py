@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from ..errors import invalid_value, type_error
-from ..model.query import EQUAL, PREFIX, TUPLE_KEY, Comparison
-from ..values import Value, text
-from ..values.string_format import excerpt
-from ..values.tuple_keys import decode_key, encode_key, fits, plain_key_encoder
+from ...errors import invalid_value, type_error
+from ...model.query import EQUAL, PREFIX, TUPLE_KEY, Comparison
+from ...values import Value, text
+from ...values.string_format import excerpt
+from ...values.tuple_keys import decode_key, encode_key, fits, plain_key_encoder
+from ..owner import Owner, SlotSpec
 from .key_ranges import KeyBounds, after_prefix, is_bound
-from .owner import Owner, SlotSpec
 from .slot import Keys, Slot
 from .typed_key_slot import TypedKey
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from ..errors import SomaError, invalid_value
-from ..model.query import Comparison
-from ..model.stored_types import TypeName
-from ..values import Value, Variant, text
-from ..values.slot_keys import plain_key
-from ..values.string_order import from_sortable, sortable
+from ...errors import SomaError, invalid_value
+from ...model.query import Comparison
+from ...model.stored_types import TypeName
+from ...values import Value, Variant, text
+from ...values.slot_keys import plain_key
+from ...values.string_order import from_sortable, sortable
+from ..owner import Owner, SlotSpec, StorageHost
 from .key_ranges import KeyBounds
-from .owner import Owner, SlotSpec, StorageHost
 from .slot import Keys, Slot
 
 

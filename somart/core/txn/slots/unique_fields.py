@@ -11,18 +11,18 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import chain
 
-from ..errors import require_failed
-from ..model.index_spec import FIELD, OPTIONAL_FIELD, UNCHECKED, Column, IndexSpec
-from ..storage.index_keys import FAILED
-from ..storage.index_ranges import IndexUnusable
-from ..storage.indexes import key_of
-from ..storage.interface import TableHandle
-from ..storage.rows import Item, Key
-from ..values import Value, Variant, equal
-from ..values.json_codec import looks_like_json
+from ...errors import require_failed
+from ...model.index_spec import FIELD, OPTIONAL_FIELD, UNCHECKED, Column, IndexSpec
+from ...storage.index_keys import FAILED
+from ...storage.index_ranges import IndexUnusable
+from ...storage.indexes import key_of
+from ...storage.interface import TableHandle
+from ...storage.rows import Item, Key
+from ...values import Value, Variant, equal
+from ...values.json_codec import looks_like_json
+from ..transaction import Transaction
 from .file_store import has_files
 from .slot_index import SlotIndex
-from .transaction import Transaction
 
 _LOWERCASE = "lowercase("
 

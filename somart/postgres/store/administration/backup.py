@@ -12,19 +12,19 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ...core.backends.history.conversion import buckets_of_rows
-from ...core.backends.history.history_rows import HISTORY
-from ...core.backends.history.write_buffer import BUCKETS
-from ...core.backends.placement import ANSWERS, STRONG
-from ...core.backends.sqlite.encryption import SEALED
-from ...core.base.timer_ticks import RUNS, TICKS, due_table
-from ...core.errors import SomaError
-from ...core.storage.value_codec import BINARY
+from ....core.backends.history.conversion import buckets_of_rows
+from ....core.backends.history.history_rows import HISTORY
+from ....core.backends.history.write_buffer import BUCKETS
+from ....core.backends.placement import ANSWERS, STRONG
+from ....core.backends.sqlite.encryption import SEALED
+from ....core.base.timer_ticks import RUNS, TICKS, due_table
+from ....core.errors import SomaError
+from ....core.storage.value_codec import BINARY
+from ..connections.connection import Blocking
+from ..layout.meta import read_meta
+from ..layout.schema import FORMAT
 from .catalog import DECISIONS, PLACEMENT, RECEIPTS
-from .connection import Blocking
 from .conversion import COUNTER, LOCAL_RESPONSES, RecordCipher, StoredRow, due_row
-from .meta import read_meta
-from .schema import FORMAT
 
 Source = Callable[[], Iterable[StoredRow]]
 

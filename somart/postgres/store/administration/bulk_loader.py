@@ -5,18 +5,18 @@ from __future__ import annotations
 import secrets
 from collections.abc import AsyncGenerator, Generator, Iterator, Sequence
 
-from ...core.backends.staged_rows import BulkLoader, StagedRows
-from ...core.base import limits
-from ...core.errors import SomaError
-from ...core.storage.hints import pages
-from ...core.storage.indexes import SEPARATOR, Index
-from ...core.storage.interface import AnyStore
-from ...core.storage.rows import Item
-from .connection import Blocking, Pool, connect
-from .index_schema import MAINTAINED
-from .locks import table_lock
-from .schema import VISIBLE
-from .table import PostgresTable
+from ....core.backends.staged_rows import BulkLoader, StagedRows
+from ....core.base import limits
+from ....core.errors import SomaError
+from ....core.storage.hints import pages
+from ....core.storage.indexes import SEPARATOR, Index
+from ....core.storage.interface import AnyStore
+from ....core.storage.rows import Item
+from ..batches.locks import table_lock
+from ..connections.connection import Blocking, Pool, connect
+from ..layout.index_schema import MAINTAINED
+from ..layout.schema import VISIBLE
+from ..layout.table import PostgresTable
 
 _ROWS = "copy soma.rows (table_id, version, written, expires, key, kind, value) from stdin binary"
 _ROW_TYPES = "int4", "int8", "int8", "int8", "text", "text", "text"

@@ -10,19 +10,17 @@ from typing import Any
 
 from psycopg import RawCursor
 
-from ...core.backends.sqlite.encryption import Cipher, check_key, load_key
-from ...core.errors import SomaError
-from ...core.node.database_url import FIRST
-from ...core.storage.indexes import Index, index_of
-from ...core.storage.value_codec import decode
-from . import leadership
-from .commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
-from .connection import Blocking
-from .index_maintenance import ADD_INDEX, missing_indexes
-from .index_schema import REVISION_3, TRIGGER, VALIDATION
-from .locks import LOCKING, table_lock
-from .meta import read_meta, write_meta
-from .schema import (
+from ....core.backends.sqlite.encryption import Cipher, check_key, load_key
+from ....core.errors import SomaError
+from ....core.node.database_url import FIRST
+from ....core.storage.indexes import Index, index_of
+from ....core.storage.value_codec import decode
+from ..batches.locks import LOCKING, table_lock
+from ..connections.connection import Blocking
+from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
+from ..layout.index_schema import REVISION_3, TRIGGER, VALIDATION
+from ..layout.meta import read_meta, write_meta
+from ..layout.schema import (
     ADVANCE_SEQUENCES,
     ADVANCE_TABLE_IDS,
     FORMAT,
@@ -32,7 +30,9 @@ from .schema import (
     REVISION_2,
     TABLES,
 )
-from .table import PostgresTable, StoredIndex
+from ..layout.table import PostgresTable, StoredIndex
+from . import leadership
+from .index_maintenance import ADD_INDEX, missing_indexes
 
 OLDEST_SERVER = 15
 

@@ -11,11 +11,11 @@ from base64 import b64decode
 from pathlib import Path
 from typing import NamedTuple
 
-from ...core.backends.placement import ANSWERS
-from ...core.backends.sqlite.encryption import Cipher, check_key, load_key
-from ...core.errors import SomaError
-from ...core.model.calendar_schedule import Calendar
-from ...core.storage.rows import Key
+from ....core.backends.placement import ANSWERS
+from ....core.backends.sqlite.encryption import Cipher, check_key, load_key
+from ....core.errors import SomaError
+from ....core.model.calendar_schedule import Calendar
+from ....core.storage.rows import Key
 
 COUNTER = ".#next_id"
 LOCAL_RESPONSES = f"{ANSWERS}.near"

@@ -7,13 +7,13 @@ from typing import Any
 
 import trio
 
-from ...core.base import limits
-from ...core.storage.indexes import Index
-from .batch import EntryWrites
-from .connection import BEGIN, BY_INDEX, COMMIT, Pool, Statement, byteas
-from .index_schema import TRIGGER
-from .locks import table_lock
-from .table import PostgresTable, StoredIndex
+from ....core.base import limits
+from ....core.storage.indexes import Index
+from ..batches.batch import EntryWrites
+from ..batches.locks import table_lock
+from ..connections.connection import BEGIN, BY_INDEX, COMMIT, Pool, Statement, byteas
+from ..layout.index_schema import TRIGGER
+from ..layout.table import PostgresTable, StoredIndex
 
 ADD_INDEX = "select soma.add_index($1::bigint[], $2, $3, $4, $5, $6)"
 

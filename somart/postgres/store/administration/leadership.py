@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
-from ...core.base import limits
-from ...core.base.loop_health import LoopHealth
-from ...core.errors import SomaError
+from ....core.base import limits
+from ....core.base.loop_health import LoopHealth
+from ....core.errors import SomaError
 
 if TYPE_CHECKING:
-    from .connection import Pool, Rows
+    from ..connections.connection import Pool, Rows
 
 TABLES = """
 -- `report` holds the node's errors, for the dashboards of the others.

@@ -7,13 +7,13 @@ from contextlib import suppress
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import SomaError
-from .connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement
+from ....core.base import limits
+from ....core.errors import SomaError
+from ..batches.locks import table_lock
+from ..connections.connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement
+from ..layout.schema import PRIMARY_KEYS, VISIBLE
+from ..layout.table import PostgresTable
 from .index_maintenance import IndexMaintenance
-from .locks import table_lock
-from .schema import PRIMARY_KEYS, VISIBLE
-from .table import PostgresTable
 
 _PAGE = 1_000
 _EXPIRED = "table_id = $1 and expires > 0 and expires <= $2"

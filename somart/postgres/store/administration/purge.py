@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import time
 
-from ...core.base import limits
-from ...core.node.database_url import DatabaseUrl
-from .connection import Blocking, connect
+from ....core.base import limits
+from ....core.node.database_url import DatabaseUrl
+from ..connections.connection import Blocking, connect
 
 _SIZE = """select sum(pg_total_relation_size(t))::bigint, string_agg(t::text, ', ')
 from unnest(array['soma.rows', 'soma.feed', 'soma.entries']) name, to_regclass(name) t"""

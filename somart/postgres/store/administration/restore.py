@@ -16,26 +16,26 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from ...core.backends.history.conversion import rows_of_bucket
-from ...core.backends.history.history_rows import HISTORY
-from ...core.backends.history.write_buffer import BUCKETS
-from ...core.backends.placement import ANSWERS, COMMITS, LOCAL_EDITS
-from ...core.backends.program_facts import FACTS
-from ...core.backends.sqlite.encryption import SEALED
-from ...core.base import limits
-from ...core.base.log_escaping import printable
-from ...core.base.timer_ticks import DUE, RUNS, TICKS
-from ...core.errors import SomaError
-from ...core.node.database_url import DatabaseUrl
-from ...core.protocols.id_ranges import first_id_after_restore
-from ...core.storage.rows import Key
-from ...core.txn.job_outbox import ATTEMPTS, OWN_ATTEMPTS
+from ....core.backends.history.conversion import rows_of_bucket
+from ....core.backends.history.history_rows import HISTORY
+from ....core.backends.history.write_buffer import BUCKETS
+from ....core.backends.placement import ANSWERS, COMMITS, LOCAL_EDITS
+from ....core.backends.program_facts import FACTS
+from ....core.backends.sqlite.encryption import SEALED
+from ....core.base import limits
+from ....core.base.log_escaping import printable
+from ....core.base.timer_ticks import DUE, RUNS, TICKS
+from ....core.errors import SomaError
+from ....core.node.database_url import DatabaseUrl
+from ....core.protocols.id_ranges import first_id_after_restore
+from ....core.storage.rows import Key
+from ....core.txn.outbox.job_outbox import ATTEMPTS, OWN_ATTEMPTS
+from ..connections.connection import Blocking, connect
+from ..layout.index_schema import MAINTAINED
+from ..layout.meta import write_meta
+from ..layout.schema import VISIBLE
 from .catalog import install_schema
-from .connection import Blocking, connect
 from .conversion import COUNTER, LOCAL_RESPONSES, SERVED, RecordCipher, StoredRow, served_row
-from .index_schema import MAINTAINED
-from .meta import write_meta
-from .schema import VISIBLE
 
 _NODE_TABLES = (ATTEMPTS, OWN_ATTEMPTS, COMMITS, "#intent", "#news", "#own_schema")
 """The tables that describe only the nodes that wrote the backup."""

@@ -11,22 +11,22 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import count
 from typing import Any
 
-from ...core.base import limits
-from ...core.base.timer_ticks import operator_actions_table
-from ...core.storage.interface import Busy, Conflict
-from ...core.storage.rows import Key
-from ...core.txn.entity_state_machine import SINCE
-from ...core.txn.job_outbox import OUTBOX
-from .cache import Cache, observe, version_of
-from .cached_read import CachedRead
-from .connection import GUARD, Array, Statement, bigints, byteas, ints, texts
-from .ids import Claim, IdCounter
-from .index_schema import MAINTAINED
+from ....core.base import limits
+from ....core.base.timer_ticks import operator_actions_table
+from ....core.storage.interface import Busy, Conflict
+from ....core.storage.rows import Key
+from ....core.txn.machines.entity_state_machine import SINCE
+from ....core.txn.outbox.job_outbox import OUTBOX
+from ..cached.cache import Cache, observe, version_of
+from ..cached.cached_read import CachedRead
+from ..cached.ranges import RangeRead
+from ..cached.write_log import WriteLog
+from ..connections.connection import GUARD, Array, Statement, bigints, byteas, ints, texts
+from ..layout.ids import Claim, IdCounter
+from ..layout.index_schema import MAINTAINED
+from ..layout.table import PostgresTable, RowId, Write
 from .locks import Locks, table_lock
 from .member import ForeignConflict, Member, Overtaken
-from .ranges import RangeRead
-from .table import PostgresTable, RowId, Write
-from .write_log import WriteLog
 
 _CALL = (
     "select soma.indexed(soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "

@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
-from ...core.storage.rows import Event as Emitted
-from ...core.txn.event_hub import Event, EventHub
-from ...core.values.json_codec import from_json, to_json
+from ....core.storage.rows import Event as Emitted
+from ....core.txn.event_hub import Event, EventHub
+from ....core.values.json_codec import from_json, to_json
 
 _ROW_BITS = 24
 """A row's last event has the row's id, shifted by this, as its position. The others precede it."""

@@ -12,17 +12,17 @@ from typing import Any
 
 import trio
 
-from ...core.backends.intents import Writes, decode_writes, encode_writes
-from ...core.backends.sqlite.engine import LocalCommit, StandaloneEngine
-from ...core.backends.tables.read_set import ReadSet
-from ...core.backends.tables.table import Table
-from ...core.base import limits
-from ...core.errors import UNAVAILABLE, SomaError
-from ...core.model.slot_properties import SlotRules
-from ...core.node.database_url import FIRST
-from ...core.storage.interface import DURABLE, Busy
-from ...core.storage.rows import Key, TableEntry
-from ...core.storage.table_writes import TableWrites
+from ....core.backends.intents import Writes, decode_writes, encode_writes
+from ....core.backends.sqlite.engine import LocalCommit, StandaloneEngine
+from ....core.backends.tables.read_set import ReadSet
+from ....core.backends.tables.table import Table
+from ....core.base import limits
+from ....core.errors import UNAVAILABLE, SomaError
+from ....core.model.slot_properties import SlotRules
+from ....core.node.database_url import FIRST
+from ....core.storage.interface import DURABLE, Busy
+from ....core.storage.rows import Key, TableEntry
+from ....core.storage.table_writes import TableWrites
 from .member import Member, Outcome
 
 _INTENT, _KEY = "#intent.postgres", "open"

@@ -17,16 +17,16 @@ from collections.abc import Iterable, Mapping
 from itertools import accumulate
 from zlib import crc32
 
-from ...core.base import limits
-from ...core.storage.index_keys import FAILED, successor
-from ...core.storage.index_ranges import IndexRange
-from ...core.storage.indexes import Index
-from ...core.storage.rows import Key
-from .connection import Array, bigints, bools, byteas
-from .ranges import RangeRead, Request
-from .schema import PLANS
-from .table import PostgresTable, RowId
-from .write_log import IndexChanges, WriteLog
+from ....core.base import limits
+from ....core.storage.index_keys import FAILED, successor
+from ....core.storage.index_ranges import IndexRange
+from ....core.storage.indexes import Index
+from ....core.storage.rows import Key
+from ..cached.ranges import RangeRead, Request
+from ..cached.write_log import IndexChanges, WriteLog
+from ..connections.connection import Array, bigints, bools, byteas
+from ..layout.schema import PLANS
+from ..layout.table import PostgresTable, RowId
 
 _TURN, _TABLE, _KEY, _PREFIX = (0x534F << 48 | kind << 46 for kind in range(4))
 """The ranges of advisory locks, which are taken in ascending order."""

@@ -13,18 +13,18 @@ from enum import Enum, auto
 from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...core.base import limits
-from ...core.storage.interface import DURABLE, Busy, Conflict
-from ...core.storage.table_writes import TableWrites
-from .cached_read import CachedRead
-from .ids import Claim, IdCounter
-from .ranges import RangeRead
-from .table import PostgresTable, RowId, Write
-from .write_log import WriteLog
+from ....core.base import limits
+from ....core.storage.interface import DURABLE, Busy, Conflict
+from ....core.storage.table_writes import TableWrites
+from ..cached.cached_read import CachedRead
+from ..cached.ranges import RangeRead
+from ..cached.write_log import WriteLog
+from ..layout.ids import Claim, IdCounter
+from ..layout.table import PostgresTable, RowId, Write
 
 if TYPE_CHECKING:
-    from ...core.backends.tables.read_set import ReadSet
-    from ...core.backends.tables.table import Table
+    from ....core.backends.tables.read_set import ReadSet
+    from ....core.backends.tables.table import Table
 
 
 class Outcome:

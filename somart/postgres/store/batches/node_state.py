@@ -8,16 +8,16 @@ from itertools import count
 from pathlib import Path
 from random import Random, SystemRandom
 
-from ...core.backends.intents import Writes
-from ...core.backends.sqlite.engine import StandaloneEngine
-from ...core.backends.tables.read_set import ReadSet
-from ...core.backends.tables.reader import TableReader
-from ...core.base.loop_health import LoopHealth
-from ...core.errors import SomaError
-from ...core.node.database_url import connections_from_environment
-from ...core.storage.interface import DURABLE
-from .cache import Cache
-from .commit_hints import CommitHints
+from ....core.backends.intents import Writes
+from ....core.backends.sqlite.engine import StandaloneEngine
+from ....core.backends.tables.read_set import ReadSet
+from ....core.backends.tables.reader import TableReader
+from ....core.base.loop_health import LoopHealth
+from ....core.errors import SomaError
+from ....core.node.database_url import connections_from_environment
+from ....core.storage.interface import DURABLE
+from ..cached.cache import Cache
+from ..cached.commit_hints import CommitHints
 from .event_order import EventOrder
 from .local_writes import LocalWrites
 from .member import Outcome

@@ -6,13 +6,13 @@ import os
 from collections.abc import Iterable
 from itertools import chain
 
-from ...core.base import limits
-from ...core.base.byte_sizes import EXAMPLE, bytes_of
-from ...core.errors import SomaError, too_large, type_error
-from ...core.storage.rows import Key, TableEntry
-from ...core.storage.value_codec import encode
-from ...core.txn.transaction import CURRENT, Transaction
-from .table import RemoteTable, Write
+from ....core.base import limits
+from ....core.base.byte_sizes import EXAMPLE, bytes_of
+from ....core.errors import SomaError, too_large, type_error
+from ....core.storage.rows import Key, TableEntry
+from ....core.storage.value_codec import encode
+from ....core.txn.transaction import CURRENT, Transaction
+from ..layout.table import RemoteTable, Write
 
 VARIABLE = "SOMA_TRANSACTION_SIZE"
 SAMPLED_ROWS = 16

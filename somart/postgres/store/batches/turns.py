@@ -12,14 +12,14 @@ from contextlib import suppress
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import SomaError
-from ...core.storage.interface import Busy
-from .connection import BEGIN, COMMIT, Pool, Statement
-from .connection_limit import Use
+from ....core.base import limits
+from ....core.errors import SomaError
+from ....core.storage.interface import Busy
+from ..connections.connection import BEGIN, COMMIT, Pool, Statement
+from ..connections.connection_limit import Use
+from ..layout.table import PostgresTable, RowId
 from .locks import turn_flag, turn_lock
 from .member import Member
-from .table import PostgresTable, RowId
 
 _LOCK = "select soma.lock($1, $2)"
 _TAKEN = """select classid::bigint << 32 | objid::bigint from pg_locks

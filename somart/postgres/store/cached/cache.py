@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import NamedTuple
 
-from ...core.base import limits
-from ...core.storage.rows import HeaderKey, RowHeader, TableEntry
+from ....core.base import limits
+from ....core.storage.rows import HeaderKey, RowHeader, TableEntry
+from ..layout.table import PostgresTable, RowId
 from .range_cache import CachedIndex, RangeCache
-from .table import PostgresTable, RowId
 
 _OVERHEAD = 300
 """The bytes that a row takes here beyond those of `size_of`."""

@@ -13,11 +13,11 @@ from heapq import merge
 from itertools import islice
 from operator import or_
 
-from ...core.base import limits
-from ...core.storage.index_ranges import IndexPage
+from ....core.base import limits
+from ....core.storage.index_ranges import IndexPage
+from ..layout.table import RowId
 from .range_cache import CachedIndex, Page, between
 from .ranges import RangeRead, Request, digest_of
-from .table import RowId
 from .write_log import IndexChanges, WriteLog
 
 _LISTED_COUNT = 100

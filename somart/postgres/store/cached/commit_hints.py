@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ...core.base import limits
-from ...core.storage.indexes import FIRST, SEPARATOR
+from ....core.base import limits
+from ....core.storage.indexes import FIRST, SEPARATOR
+from ..layout.table import PostgresTable
 from .cache import Cache, version_of
 from .range_cache import CachedIndex, Change
-from .table import PostgresTable
 from .write_log import WriteLog
 
 _Moves = list[tuple[str | int, list[bytes], list[bytes]]]

@@ -6,10 +6,10 @@ contains only numbers and hexadecimal digits besides its own words.
 
 from __future__ import annotations
 
-from ...core.storage.index_ranges import IndexRange
-from ...core.storage.indexes import FIRST, MARKER, Index
-from .index_schema import NO_VALUE
-from .table import PostgresTable
+from ....core.storage.index_ranges import IndexRange
+from ....core.storage.indexes import FIRST, MARKER, Index
+from ..layout.index_schema import NO_VALUE
+from ..layout.table import PostgresTable
 
 
 def fold_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:

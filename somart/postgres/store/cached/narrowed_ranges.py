@@ -11,11 +11,11 @@ from collections import defaultdict
 from functools import cache
 from typing import NamedTuple
 
-from ...core.storage.index_keys import successor
-from ...core.storage.indexes import HASH_BYTES, Index
-from ...core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
-from .schema import VISIBLE
-from .table import PostgresTable
+from ....core.storage.index_keys import successor
+from ....core.storage.indexes import HASH_BYTES, Index
+from ....core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
+from ..layout.schema import VISIBLE
+from ..layout.table import PostgresTable
 
 _ID_BYTES = 8
 """The length of the index's id, with which an entry and its owner begin."""

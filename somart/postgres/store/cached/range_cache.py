@@ -16,11 +16,11 @@ from os.path import commonprefix
 from time import monotonic
 from typing import NamedTuple
 
-from ...core.base import limits
-from ...core.storage.indexes import Index, key_of
-from ...core.storage.rows import Key, TableEntry
+from ....core.base import limits
+from ....core.storage.indexes import Index, key_of
+from ....core.storage.rows import Key, TableEntry
+from ..layout.table import PostgresTable
 from .ranges import Request
-from .table import PostgresTable
 
 _BUSY_SECONDS = 0.02
 """Misses that are further apart do not repay the fetch of a range's neighbours."""

@@ -10,17 +10,17 @@ from copy import copy
 from hashlib import sha256
 from typing import Any, NamedTuple, Self, cast
 
-from ...core.base import limits
-from ...core.storage.index_ranges import Form, IndexPage, IndexRange, Match
-from ...core.storage.indexes import FIRST, MARKER, Index, flags_of, index_key_of, key_of
-from ...core.storage.interface import KeyRange
-from ...core.storage.narrowing import Intersection, Substrings
-from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
+from ....core.base import limits
+from ....core.storage.index_ranges import Form, IndexPage, IndexRange, Match
+from ....core.storage.indexes import FIRST, MARKER, Index, flags_of, index_key_of, key_of
+from ....core.storage.interface import KeyRange
+from ....core.storage.narrowing import Intersection, Substrings
+from ....core.storage.rows import Item, Key, TableEntry, is_reserved_key
+from ..layout.index_schema import NO_VALUE
+from ..layout.schema import VISIBLE
+from ..layout.table import PostgresTable, RowId, Write
 from .folds import fold_query
-from .index_schema import NO_VALUE
 from .narrowed_ranges import Page, index_query, key_query
-from .schema import VISIBLE
-from .table import PostgresTable, RowId, Write
 
 _PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
 

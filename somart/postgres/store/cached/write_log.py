@@ -5,12 +5,12 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Sequence
 
-from ...core.storage.indexes import FIRST, index_key_of
-from ...core.storage.rows import Key, RowHeader, TableEntry, is_reserved_key
+from ....core.storage.indexes import FIRST, index_key_of
+from ....core.storage.rows import Key, RowHeader, TableEntry, is_reserved_key
+from ..layout.table import PostgresTable, RowId, Write
 from .cache import Cache, version_of
 from .range_cache import CachedIndex, Change, between
 from .ranges import Request
-from .table import PostgresTable, RowId, Write
 
 
 class WriteLog:

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 import trio
 
-from .batch import Batch
-from .catalog import instance_of
-from .connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Rows, Statement
-from .connection_limit import Use
-from .locks import Locks
-from .member import Member
+from ..administration.catalog import instance_of
+from ..batches.batch import Batch
+from ..batches.locks import Locks
+from ..batches.member import Member
+from ..connections.connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Rows, Statement
+from ..connections.connection_limit import Use
 from .plain_commit import is_plain, lock_query, write_query
 
 _FENCE = "select soma.fence($1, $2)"

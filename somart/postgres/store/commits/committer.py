@@ -13,17 +13,14 @@ from time import monotonic
 
 import trio
 
-from ...core.backends.tables.row_cache import size_of
-from ...core.base import limits
-from ...core.errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
-from ...core.node.database_url import FIRST
-from ...core.storage.interface import Conflict
-from .batch import IDS_TAKEN, Batch, Outdated, notify_changes
-from .commit_lane import CommitLane, InDoubt
-from .connection import REPLACED, DatabaseError, Pool
-from .connection_limit import Use
-from .locks import table_lock
-from .member import (
+from ....core.backends.tables.row_cache import size_of
+from ....core.base import limits
+from ....core.errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
+from ....core.node.database_url import FIRST
+from ....core.storage.interface import Conflict
+from ..batches.batch import IDS_TAKEN, Batch, Outdated, notify_changes
+from ..batches.locks import table_lock
+from ..batches.member import (
     ForeignConflict,
     Member,
     Outcome,
@@ -33,11 +30,14 @@ from .member import (
     first_batch,
     sendable,
 )
-from .node_state import NodeState
-from .ranges import RangeRead
-from .stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
-from .turns import Turns
-from .write_log import WriteLog
+from ..batches.node_state import NodeState
+from ..batches.turns import Turns
+from ..cached.ranges import RangeRead
+from ..cached.write_log import WriteLog
+from ..connections.connection import REPLACED, DatabaseError, Pool
+from ..connections.connection_limit import Use
+from ..connections.stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
+from .commit_lane import CommitLane, InDoubt
 
 _LOCK_SECONDS = 4
 """How long a commit waits for locks before it fails."""

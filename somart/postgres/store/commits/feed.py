@@ -13,14 +13,14 @@ from collections.abc import Callable, Mapping
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import SomaError
-from ...core.txn.event_hub import EventHub
+from ....core.base import limits
+from ....core.errors import SomaError
+from ....core.txn.event_hub import EventHub
+from ..batches.event_order import EventOrder, FeedRow, OrderedFeed
+from ..batches.node_state import DatabaseClock
+from ..connections.connection import GUARD, REPLACED, DatabaseError, Pool, Statement
+from ..layout.table import PostgresTable
 from .committer import Committer
-from .connection import GUARD, REPLACED, DatabaseError, Pool, Statement
-from .event_order import EventOrder, FeedRow, OrderedFeed
-from .node_state import DatabaseClock
-from .table import PostgresTable
 
 _IS_ORIGINAL = "xmin = xid::xid"
 """False for the rows of a dump or a logical replica, whose transaction ids mean nothing here."""

@@ -19,12 +19,21 @@ from functools import lru_cache
 from hashlib import sha256
 from itertools import count
 
-from ...core.base import limits
-from .batch import Batch, RowWrites, lock_timeout
-from .connection import Array, Execute, Prepare, Statement, bigints, bools, byteas, ints
-from .index_schema import MAINTAINED
-from .locks import Locks
-from .schema import INSTANCE, VISIBLE
+from ....core.base import limits
+from ..batches.batch import Batch, RowWrites, lock_timeout
+from ..batches.locks import Locks
+from ..connections.connection import (
+    Array,
+    Execute,
+    Prepare,
+    Statement,
+    bigints,
+    bools,
+    byteas,
+    ints,
+)
+from ..layout.index_schema import MAINTAINED
+from ..layout.schema import INSTANCE, VISIBLE
 
 
 def _rows(*types: str) -> str:

@@ -23,9 +23,9 @@ from psycopg.adapt import PyFormat, Transformer
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.pq.abc import PGresult
 
-from ...core.base import limits
-from ...core.errors import STORAGE, UNAVAILABLE, SomaError
-from ...core.node.database_url import EXAMPLE, DatabaseUrl
+from ....core.base import limits
+from ....core.errors import STORAGE, UNAVAILABLE, SomaError
+from ....core.node.database_url import EXAMPLE, DatabaseUrl
 from .connection_limit import ConnectionLimit, Use
 
 Rows = list[tuple[Any, ...]]

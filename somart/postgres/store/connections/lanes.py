@@ -20,8 +20,8 @@ from typing import Generic, TypeVar
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import STORAGE, SomaError
+from ....core.base import limits
+from ....core.errors import STORAGE, SomaError
 from .connection import CANCELED, DatabaseError
 from .connection_limit import ConnectionLimit, Use
 

@@ -5,7 +5,7 @@ The server's own timeout for idle transactions applies only between requests.
 
 from __future__ import annotations
 
-from ...core.errors import SomaError
+from ....core.errors import SomaError
 from .connection import Pool, Statement
 
 LOCK_TIMEOUT = "55P03"

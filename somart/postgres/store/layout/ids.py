@@ -18,10 +18,10 @@ from typing import NamedTuple
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import SomaError
-from .connection import DatabaseError, Pool
-from .stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
+from ....core.base import limits
+from ....core.errors import SomaError
+from ..connections.connection import DatabaseError, Pool
+from ..connections.stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
 
 _RESERVE = """insert into soma.counters as c values ($1, $2::bigint + $3::bigint)
 on conflict (name) do update set last = greatest(c.last, $3) + $2 returning c.last"""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from .connection import Blocking
+    from ..connections.connection import Blocking
 
 
 def read_meta(connection: Blocking) -> dict[str, str]:

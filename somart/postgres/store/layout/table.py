@@ -7,13 +7,13 @@ from hashlib import blake2b
 from sys import maxsize
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...core.backends.sqlite.encryption import SEALED, Cipher
-from ...core.base import limits
-from ...core.errors import invalid_value, type_error
-from ...core.model.slot_properties import SlotRules
-from ...core.storage.indexes import FORMAT, Index
-from ...core.storage.rows import HeaderKey, Key, RowHeader, TableEntry
-from ...core.storage.value_codec import (
+from ....core.backends.sqlite.encryption import SEALED, Cipher
+from ....core.base import limits
+from ....core.errors import invalid_value, type_error
+from ....core.model.slot_properties import SlotRules
+from ....core.storage.indexes import FORMAT, Index
+from ....core.storage.rows import HeaderKey, Key, RowHeader, TableEntry
+from ....core.storage.value_codec import (
     BINARY,
     check_key,
     decode,

@@ -10,21 +10,21 @@ from typing import Any
 
 import trio
 
-from ...core.backends.tables.row_cache import size_of
-from ...core.base import limits
-from ...core.errors import SomaError
-from ...core.storage.rows import HeaderKey, RowHeader, TableEntry, distinct_rows
-from .batch import Reads
-from .cache import Cache, observe, version_of
-from .cached_read import CachedRead
-from .connection import GUARD, DatabaseError, Rows, Statement, byteas, ints, texts
-from .connection_limit import ConnectionLimit, Use, share_of
-from .lanes import ELAPSED, Lanes, Timings, is_timeout
-from .member import Member, Outcome
-from .range_cache import Applied, CachedIndex, Page, between
-from .ranges import PageRead, RangeRead
-from .table import RowId
-from .write_log import WriteLog
+from ....core.backends.tables.row_cache import size_of
+from ....core.base import limits
+from ....core.errors import SomaError
+from ....core.storage.rows import HeaderKey, RowHeader, TableEntry, distinct_rows
+from ..batches.batch import Reads
+from ..batches.member import Member, Outcome
+from ..cached.cache import Cache, observe, version_of
+from ..cached.cached_read import CachedRead
+from ..cached.range_cache import Applied, CachedIndex, Page, between
+from ..cached.ranges import PageRead, RangeRead
+from ..cached.write_log import WriteLog
+from ..connections.connection import GUARD, DatabaseError, Rows, Statement, byteas, ints, texts
+from ..connections.connection_limit import ConnectionLimit, Use, share_of
+from ..connections.lanes import ELAPSED, Lanes, Timings, is_timeout
+from ..layout.table import RowId
 
 Run = Callable[..., Awaitable[list[Rows]]]
 """`Pool.run` or `Connection.run`."""

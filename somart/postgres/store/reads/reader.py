@@ -12,23 +12,21 @@ from typing import Any, TypeVar, cast
 
 from trio.lowlevel import checkpoint
 
-from ...core.backends.tables.reader import TableReader
-from ...core.backends.tables.table import Table
-from ...core.base import limits
-from ...core.errors import UNAVAILABLE, SomaError
-from ...core.storage.fetching import Missing
-from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
-from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
-from ...core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
-from ...core.storage.table_writes import TableWrites
-from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
-from .cache import Cache, is_enough, observe, version_of
-from .cached_read import CachedRead
-from .fetcher import Fetch, Fetcher
-from .ids import Draw, IdCounter
-from .locks import prefix_of
-from .range_cache import CachedIndex
-from .ranges import (
+from ....core.backends.tables.reader import TableReader
+from ....core.backends.tables.table import Table
+from ....core.base import limits
+from ....core.errors import UNAVAILABLE, SomaError
+from ....core.storage.fetching import Missing
+from ....core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
+from ....core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
+from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
+from ....core.storage.table_writes import TableWrites
+from ....core.txn.transaction import CURRENT, ReadOnlyTransaction
+from ..batches.locks import prefix_of
+from ..cached.cache import Cache, is_enough, observe, version_of
+from ..cached.cached_read import CachedRead
+from ..cached.range_cache import CachedIndex
+from ..cached.ranges import (
     CountRead,
     IndexRead,
     KeyRead,
@@ -39,8 +37,10 @@ from .ranges import (
     index_request,
     key_request,
 )
-from .table import NEW_RECORDS, PostgresTable, RowId
-from .write_log import WriteLog
+from ..cached.write_log import WriteLog
+from ..layout.ids import Draw, IdCounter
+from ..layout.table import NEW_RECORDS, PostgresTable, RowId
+from .fetcher import Fetch, Fetcher
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RangeRead)

@@ -12,9 +12,9 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack
 
 import trio
 
-from ...core.base import limits
-from ...core.errors import SomaError
-from .connection import BEGIN_SNAPSHOT, COMMIT, Pool, Statement
+from ....core.base import limits
+from ....core.errors import SomaError
+from ..connections.connection import BEGIN_SNAPSHOT, COMMIT, Pool, Statement
 from .fetcher import Fetcher
 
 _IDLE_TIMEOUT = Statement("set local idle_in_transaction_session_timeout = '5min'")

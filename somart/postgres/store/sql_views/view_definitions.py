@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from psycopg.sql import Identifier, Literal
 
-from ...core.backends.history.history_rows import HISTORY
-from ...core.model.stored_types import StoredTypes, TypeName
-from ...core.storage.value_codec import decode
-from ...core.values.json_codec import to_json
-from ...core.values.scalars import SCALARS
-from .schema import VISIBLE
+from ....core.backends.history.history_rows import HISTORY
+from ....core.model.stored_types import StoredTypes, TypeName
+from ....core.storage.value_codec import decode
+from ....core.values.json_codec import to_json
+from ....core.values.scalars import SCALARS
+from ..layout.schema import VISIBLE
 from .view_keys import KEY, KEY_FUNCTIONS, SCHEMA, component, is_tuple
 
 if TYPE_CHECKING:
-    from ...core.txn.program import ProgramSpec
-    from .table import PostgresTable
+    from ....core.txn.program import ProgramSpec
+    from ..layout.table import PostgresTable
 
 _NAME_BYTES = 63
 

@@ -6,7 +6,7 @@ on a view's `key`. The indexes have the very expressions that the views show.
 
 from __future__ import annotations
 
-from ...core.values.slot_keys import ESCAPE
+from ....core.values.slot_keys import ESCAPE
 
 SCHEMA = "soma_views"
 

@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING
 import psycopg
 from psycopg.sql import Identifier
 
-from ...core.backends.program_facts import facts_of
-from .meta import read_meta, write_meta
+from ....core.backends.program_facts import facts_of
+from ..layout.meta import read_meta, write_meta
 from .view_definitions import FUNCTIONS, View, free_name, views_of
 from .view_keys import INDEXES, SCHEMA
 
 if TYPE_CHECKING:
-    from ...core.txn.program import ProgramSpec
-    from .connection import Blocking
-    from .table import PostgresTable
+    from ....core.txn.program import ProgramSpec
+    from ..connections.connection import Blocking
+    from ..layout.table import PostgresTable
 
 _OTHER_NODE_WAIT = "5s"
 _READER_WAIT = "200ms"

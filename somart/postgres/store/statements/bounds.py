@@ -13,13 +13,13 @@ from ....core.model.query_plan import Access
 from ....core.model.stored_types import TypeName
 from ....core.storage.index_ranges import IndexRange, select
 from ....core.storage.indexes import FIRST, Index
-from ....core.txn.slot import Slot
+from ....core.txn.slots.slot import Slot
 from ....core.values import Value, text
 from ....core.values.tuple_keys import encode_key
-from ..connection import byteas
-from ..folds import prefix_of
-from ..ranges import key_request
-from ..table import PostgresTable
+from ..cached.folds import prefix_of
+from ..cached.ranges import key_request
+from ..connections.connection import byteas
+from ..layout.table import PostgresTable
 from . import expressions as x
 from .expressions import Sql
 from .facts import Ranges

@@ -14,7 +14,7 @@ from ....core.model.migration_spec import MIGRATIONS
 from ....core.model.stored_types import ANY, TypeName
 from ....core.txn.host import Host
 from ....core.txn.sessions import REVOCATIONS
-from ..table import PostgresTable
+from ..layout.table import PostgresTable
 from . import expressions as x
 from .bounds import Bounds, BoundSlot, Given
 from .expressions import NULL, Sql

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from ....core.storage.rows import TableEntry
-from ..folds import totals_query
-from ..schema import VISIBLE
-from ..table import PostgresTable
+from ..cached.folds import totals_query
+from ..layout.schema import VISIBLE
+from ..layout.table import PostgresTable
 from .expressions import constant
 from .scopes import NOW, Output, Scope, Subject, unpacked
 

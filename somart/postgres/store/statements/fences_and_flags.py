@@ -12,8 +12,8 @@ from functools import lru_cache, partial
 from ....core.model.migration_spec import FENCE
 from ....core.storage.indexes import MARKER, flags_of
 from ....core.storage.rows import TableEntry
-from ..connection import byteas, ints
-from ..table import PostgresTable
+from ..connections.connection import byteas, ints
+from ..layout.table import PostgresTable
 from .expressions import constant
 from .facts import Facts
 from .rows import ROW, entry_of, row_source

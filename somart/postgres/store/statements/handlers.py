@@ -16,10 +16,10 @@ from ....core.storage.index_ranges import IndexUnusable
 from ....core.storage.interface import RunPlan
 from ....core.txn.host import Host
 from ....core.txn.sessions import CURRENT_SESSIONS, REVOCATIONS, revocation_keys
-from ..connection import DatabaseError, Pool
-from ..fetcher import Fetcher
-from ..node_state import NodeState
-from ..table import PostgresTable
+from ..batches.node_state import NodeState
+from ..connections.connection import DatabaseError, Pool
+from ..layout.table import PostgresTable
+from ..reads.fetcher import Fetcher
 from .builder import StatementBuilder
 from .facts import Facts
 from .given import Call, GivenTerms

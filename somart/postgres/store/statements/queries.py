@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ....core.base import limits
 from ....core.model import query as q
 from ....core.model.query_plan import Access, Plan, Route, intersected_column, shape_of
-from ..table import PostgresTable
+from ..layout.table import PostgresTable
 from .bounds import Bounds, BoundSlot, Given
 from .facts import RangeFacts, Ranges
 from .given import Call

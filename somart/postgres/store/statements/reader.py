@@ -12,11 +12,11 @@ from ....core.storage.indexes import SEPARATOR
 from ....core.storage.interface import ALL, KeyRange
 from ....core.storage.rows import Item, Key, TableEntry
 from ....core.txn.unplanned_reads import Unplanned
-from ..fetcher import Fetcher
-from ..folds import prefix_of
-from ..ranges import key_request
-from ..reader import NodeTable, PostgresReader
-from ..table import PostgresTable
+from ..cached.folds import prefix_of
+from ..cached.ranges import key_request
+from ..layout.table import PostgresTable
+from ..reads.fetcher import Fetcher
+from ..reads.reader import NodeTable, PostgresReader
 from .facts import Facts
 from .rows import UNREAD, entry_of
 from .scopes import Subject

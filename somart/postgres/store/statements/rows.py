@@ -7,7 +7,7 @@ empty, and one whose value was not fetched is `UNREAD`.
 from __future__ import annotations
 
 from ....core.storage.rows import Key, TableEntry
-from ..table import PostgresTable
+from ..layout.table import PostgresTable
 from .facts import Facts
 from .scopes import NOW, Output, Scope
 

@@ -12,7 +12,7 @@ from psycopg.postgres import types
 from psycopg.pq import Format
 
 from ....core.storage.indexes import Index
-from ..table import PostgresTable
+from ..layout.table import PostgresTable
 from .given import Call
 
 Subject = tuple[PostgresTable, Index | None]

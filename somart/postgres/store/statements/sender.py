@@ -20,9 +20,17 @@ from psycopg.sql import quote
 
 from ....core.base import limits
 from ....core.errors import SomaError
-from ..connection import Connection, DatabaseError, Execute, Pool, Prepare, Rows, Statement
-from ..connection_limit import Use, share_of
-from ..lanes import ELAPSED, Lanes, Timings, is_timeout
+from ..connections.connection import (
+    Connection,
+    DatabaseError,
+    Execute,
+    Pool,
+    Prepare,
+    Rows,
+    Statement,
+)
+from ..connections.connection_limit import Use, share_of
+from ..connections.lanes import ELAPSED, Lanes, Timings, is_timeout
 from .facts import Facts
 from .fences_and_flags import COMMON_TYPES, CommonFacts, common_columns, fence_decoder
 from .scopes import BIGINT, BYTEA, BYTEAS, INTS, Output, Subject

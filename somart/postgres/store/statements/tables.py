@@ -8,11 +8,11 @@ from contextlib import suppress
 from ....core.errors import SomaError
 from ....core.storage.index_ranges import IndexRange, is_sortable
 from ....core.storage.indexes import keys_of
-from ....core.txn.fetched_tables import Listing
-from ....core.txn.row_decoder import RowDecoder
+from ....core.txn.prefetch.fetched_tables import Listing
+from ....core.txn.prefetch.row_decoder import RowDecoder
 from ....core.values import Value
-from ..folds import prefix_of
-from ..table import PostgresTable
+from ..cached.folds import prefix_of
+from ..layout.table import PostgresTable
 from .facts import Facts
 from .rows import UNREAD, entry_of
 

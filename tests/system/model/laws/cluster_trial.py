@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 from itertools import zip_longest
 from random import Random
 
-from somac.cli.compile_pipeline import compile_in_memory
+from somac.cli.pipeline.compile_pipeline import compile_in_memory
 from somac.frontend.diagnostics import Severity
 from tests.support.ports import free_port
 from tests.system.model.features.base import Mismatch, expect

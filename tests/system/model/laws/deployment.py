@@ -17,7 +17,7 @@ from pathlib import Path
 
 from somac.check import check
 from somac.cli import run_command
-from somac.cli.compile_pipeline import CompilationUnit, compile_in_memory
+from somac.cli.pipeline.compile_pipeline import CompilationUnit, compile_in_memory
 from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.http.auth.api_keys import new_key

@@ -14,7 +14,7 @@ from somac.check import check
 from somac.cli import run_command
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.limits import UNION_MEMBERS
+from somac.frontend.base.limits import UNION_MEMBERS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App

@@ -11,7 +11,7 @@ from io import StringIO
 
 import trio
 
-from somac.cli.serve import serve_parser
+from somac.cli.run_commands.serve import serve_parser
 from somart.core.executor.app import configured
 from somart.core.node.options import options_of
 from somart.core.node.process import ServerNode

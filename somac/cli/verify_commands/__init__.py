@@ -1,0 +1,4 @@
+"""`soma verify` and `soma simulate`.
+
+Read `verify` first, then `verify_summary`.
+"""

@@ -1,0 +1,4 @@
+"""Helpers that know nothing of the language.
+
+Read `limits` first, then `spelling`.
+"""

@@ -1,0 +1,4 @@
+"""Symbolic values, tables and states.
+
+Read `values` first, then `tables` and `state`.
+"""

@@ -1,0 +1,4 @@
+"""Row policies, the code that runs under them, and the ways around them.
+
+Read `policies` first, then `rights` and `policy_gaps`.
+"""

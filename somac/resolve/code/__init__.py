@@ -1,0 +1,4 @@
+"""Names, calls and effects.
+
+Read `bodies` first, then `name_resolution`, `callgraph` and `effects`.
+"""

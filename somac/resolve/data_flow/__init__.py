@@ -1,0 +1,4 @@
+"""Where ids, rows and secrets come from and go.
+
+Read `rule_reads` first, then `id_flow` and `secret_flow`.
+"""

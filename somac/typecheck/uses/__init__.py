@@ -1,0 +1,4 @@
+"""Traces typed values to their sources and their uses.
+
+Read `result_sources` first, then `written_types`.
+"""

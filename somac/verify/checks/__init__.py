@@ -1,0 +1,4 @@
+"""The checks that fill the report.
+
+Read `graph_checks` first, then `temporal` and `replica_safety`.
+"""

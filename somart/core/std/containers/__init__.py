@@ -1,0 +1,4 @@
+"""Lists and Maps, and the builtins that take a lambda.
+
+Read `lists` first, then `maps` and `higher_order`.
+"""

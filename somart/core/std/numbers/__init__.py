@@ -1,0 +1,4 @@
+"""Numbers, bits and randomness.
+
+Read `numeric` first, then `randomness`.
+"""

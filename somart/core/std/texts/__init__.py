@@ -1,0 +1,4 @@
+"""Strings, markup, regular expressions and digests.
+
+Read `strings` first, then `markup`.
+"""

@@ -1,0 +1,4 @@
+"""Responses, forms, sessions and outgoing connections.
+
+Read `responses` first, then `authentication`.
+"""

@@ -1,0 +1,4 @@
+"""Connections to the server, and how calls share them.
+
+Read `connection` first, then `lanes`.
+"""

@@ -1,0 +1,4 @@
+"""The reads of running handlers.
+
+Read `reader` first, then `fetcher` and `snapshots`.
+"""

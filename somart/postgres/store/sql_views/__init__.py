@@ -1,0 +1,4 @@
+"""The read-only views for other tools.
+
+Read `views` first, then `view_definitions`.
+"""
