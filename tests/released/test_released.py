@@ -5,22 +5,18 @@ The scripts beside this file say what is compared; each case runs in a folder of
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
+from tests.released.recordings import (
+    PROGRAMS,
+    VERSIONS,
+    succeeds,
+)
 from tests.support.postgres import needs_postgres
 from tests.support.soak_cases import ci_keeps
-
-HERE = Path(__file__).resolve().parent
-SOMA = Path(sys.executable).with_name("soma")
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
-VERSIONS = {"preview": HERE} | {name: HERE / f"v{name}" for name in RELEASES}
-CASE_SECONDS = 300
 
 
 def stages_of(folder: Path) -> list[str]:
@@ -29,11 +25,6 @@ def stages_of(folder: Path) -> list[str]:
 
 
 STAGES = [(version, stage) for version, folder in VERSIONS.items() for stage in stages_of(folder)]
-PROGRAMS = [
-    (version, path.name)
-    for version, folder in VERSIONS.items()
-    for path in sorted((folder / "programs").glob("*.cell"))
-]
 # The preview and 0.1.0 wrote format 1, and the preview's language is a part of that of 0.1.0.
 STAGES_IN_CI = [one for one in STAGES if one[0] != "preview" or one[1].endswith("-stopped")]
 PROGRAMS_IN_CI = [one for one in PROGRAMS if one[0] != "preview"]
@@ -43,25 +34,6 @@ def with_requirements(case):
     if case.values[1].endswith(("database", "shards")):
         return pytest.param(*case.values, marks=[*case.marks, needs_postgres])
     return case
-
-
-def succeeds(folder: Path, *command: str | Path) -> None:
-    """Ends the script, and by its trap the servers that it has started, when it takes too long."""
-    # For `make`, PYTHON names the interpreter from which the venv is made, which has no packages.
-    variables = {"SOMA": str(SOMA), "PYTHON": sys.executable, "TMPDIR": str(folder)}
-    script = subprocess.Popen(
-        command,
-        env={**os.environ, **variables},
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    )
-    try:
-        said, _ = script.communicate(timeout=CASE_SECONDS)
-    except subprocess.TimeoutExpired:
-        script.terminate()
-        said, _ = script.communicate(timeout=60)
-    assert script.returncode == 0, said
 
 
 @pytest.mark.slow

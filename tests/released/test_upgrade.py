@@ -24,7 +24,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
-from tests.released.test_released import PROGRAMS, VERSIONS, succeeds
+from tests.released.recordings import PROGRAMS, VERSIONS, succeeds
 from tests.support.paths import TESTS
 from tests.support.soak_cases import ci_keeps
 

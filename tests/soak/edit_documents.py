@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from tests.compiler.lsp.test_broken_text import EXAMPLES, survive
+from tests.compiler.lsp.random_edits import EXAMPLES, survive
 
 
 def main() -> None:

@@ -18,7 +18,7 @@ from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
 from somart.core.base.editions import LATEST
-from tests.compiler.lsp.test_broken_text import EXAMPLES, edit
+from tests.compiler.lsp.random_edits import EXAMPLES, edit
 
 STUDIED_EACH = 25
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.machines import Network, small_disk
-from tests.backends.cluster.processes import Cluster, build
+from tests.backends.cluster.processes import Cluster, MakeCluster, build
 
 PROGRAM = """
 cell Notes {
@@ -36,7 +36,6 @@ SCALES = {
     "strong": "replicas: 5, consistency: strong, tolerance: 2",
 }
 
-MakeCluster = Callable[[str], Cluster]
 MakeDisk = Callable[[Path, int], None]
 
 

@@ -250,3 +250,6 @@ class Cluster:
             until(
                 lambda node=node: node.status()["consensus"]["voters"] == voters, f"{voters} vote"
             )
+
+
+MakeCluster = Callable[[str], Cluster]

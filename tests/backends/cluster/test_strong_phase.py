@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.conftest import MakeCluster
-from tests.backends.cluster.processes import until
+from tests.backends.cluster.processes import MakeCluster, until
 
 
 @pytest.mark.slow

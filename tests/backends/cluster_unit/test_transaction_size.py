@@ -14,7 +14,7 @@ from somart.core.http.routes.response_builder import error_reply
 from somart.core.protocols.wire.raft_messages import Heartbeat
 from somart.core.values import Value
 from tests.backends.cluster_unit.cluster_cells import Node
-from tests.backends.cluster_unit.test_consensus_engine import Bank, Solo, solo
+from tests.backends.cluster_unit.solo_group import Bank, Solo, solo
 
 
 @handler("fill", "count")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.backends.etcd.etcd_members import Members, needs_etcd
-from tests.backends.etcd.test_etcd_clusters import MANIFEST, Served
+from tests.backends.etcd.etcd_processes import MANIFEST, Served
 from tests.compiler.cli.provider import provider
 
 pytestmark = [pytest.mark.slow, needs_etcd]

@@ -14,7 +14,7 @@ from somart.postgres.store.batches.batch import Batch
 from somart.postgres.store.commits.committer import Committer
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.backends.postgres.postgres_setups import pgbouncer
-from tests.backends.postgres.test_postgres_store import counted, node, run, sql, together, until
+from tests.backends.postgres.shop_nodes import counted, node, run, sql, together, until
 from tests.support.postgres import database_name, url_of
 
 pytestmark = pytest.mark.slow

@@ -13,7 +13,7 @@ from somart import App
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.store import PostgresStore
 from tests.backends.etcd.etcd_apps import NodesRunner, program
-from tests.project.docs.test_docs import Shell, type_pages
+from tests.project.docs.pages import Shell, type_pages
 from tests.support.paths import ROOT, TESTS
 
 pytestmark = pytest.mark.slow

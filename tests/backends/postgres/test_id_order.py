@@ -15,7 +15,7 @@ from somart.postgres.store.connections.connection import Connection
 from somart.postgres.store.layout.ids import Draw, IdCounter
 from tests.backends.postgres import sharded_nodes
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.backends.postgres.test_postgres_store import SCALE, node, run, sql, together
+from tests.backends.postgres.shop_nodes import SCALE, node, run, sql, together
 from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow

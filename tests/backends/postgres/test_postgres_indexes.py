@@ -15,7 +15,7 @@ from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from somart.postgres.store.administration.index_maintenance import IndexMaintenance
 from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.reads.reader import PostgresReader
-from tests.backends.postgres.test_postgres_store import QUERIES, ROWS, counted, node, run, sql
+from tests.backends.postgres.shop_nodes import QUERIES, ROWS, counted, node, run, sql
 
 pytestmark = pytest.mark.slow
 

@@ -22,7 +22,7 @@ from somart.postgres.store.reads import reader
 from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.store import PostgresStore
 from tests.backends.postgres.sharded_nodes import Node, compiled, node, run, sql
-from tests.backends.postgres.test_postgres_store import counted, together
+from tests.backends.postgres.shop_nodes import counted, together
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

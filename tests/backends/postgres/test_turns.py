@@ -6,7 +6,7 @@ import trio
 from somart.core.base import limits
 from somart.postgres.peer_setup import receipts_of
 from somart.postgres.store.receipts import RECEIPTS
-from tests.backends.postgres.test_postgres_store import BANK, node, run, together
+from tests.backends.postgres.shop_nodes import BANK, node, run, together
 
 WITHOUT_TIMEOUTS = """select case when e then pg_advisory_xact_lock(l)
     else pg_advisory_xact_lock_shared(l) end from unnest($1::bigint[], $2::bool[]) w(l, e)"""

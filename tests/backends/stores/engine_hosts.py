@@ -173,3 +173,26 @@ def run(
                 await test(Calls(apps))
 
     trio.run(bounded)
+
+
+STRONG = "consistency: strong"
+BACKENDS = {
+    "memory": (lambda _: standalone, STRONG),
+    "sqlite": (on_disk, STRONG),
+    "raft-1": (lambda _: embedded, STRONG),
+    "raft-3": (of_three, STRONG),
+    "etcd": (on_etcd, STRONG),
+    "postgres": (on_postgres, STRONG),
+    "postgres-eventual": (on_postgres, "shard: rows, consistency: eventual"),
+    "postgres-shards": (on_postgres, f"shard: rows, brief, kept, {STRONG}"),
+    "remote": (lambda _: remote, STRONG),
+    "eventual": (of_three, "consistency: eventual"),
+    "causal": (of_three, "consistency: causal"),
+    "sharded": (of_three, "shard: rows, consistency: eventual"),
+}
+
+
+def host_of(name, request):
+    make = BACKENDS[name][0]
+    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
+    return make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))

@@ -2,25 +2,22 @@
 
 import os
 from functools import partial
-from inspect import isawaitable
 from random import Random
 
 import pytest
 
 from somac.check.storage.query_costs import cost_verdicts
 from somac.codegen import generate, load_in_memory
-from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans
-from somac.typecheck import infer
 from somart.core.base import limits
 from somart.core.model.plan_text import shape_text
 from somart.core.model.query_plan import Plan
 from somart.core.storage.index_ranges import IndexUnusable
 from somart.core.txn.slots.slot_queries import SlotQueries
 from somart.core.txn.transaction import CURRENT, Transaction
-from tests.backends.stores.engine_hosts import run, standalone
-from tests.backends.stores.test_store_conformance import BACKENDS, host_of
+from tests.backends.stores.engine_hosts import BACKENDS, host_of, run, standalone
+from tests.backends.stores.query_programs import call, loaded
 from tests.system.simulation.random_pipelines import (
     ENDS,
     FORMS,
@@ -34,18 +31,6 @@ pytestmark = pytest.mark.slow
 
 SEED = os.environ.get("TEST_SEED", "")
 DIALECTS = [("2027", "String"), ("2028", "Int"), ("2028", "String")]
-
-
-def loaded(text, edition):
-    found = load_text(text, "shop.cell", edition=edition)
-    assert found.program is not None, found.diagnostics
-    assert not infer(found.program).mismatches
-    return found.program
-
-
-async def call(cell, name, *args):
-    result = getattr(cell, name)(*args)
-    return await result if isawaitable(result) else result
 
 
 def compare_with_naive(host, rng, dialect, scale, count, has_indexes=True):

@@ -27,13 +27,9 @@ from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from tests.backends.etcd.etcd_apps import until
 from tests.backends.stores.engine_hosts import (
-    embedded,
-    of_three,
-    on_disk,
-    on_etcd,
-    on_postgres,
-    remote,
-    standalone,
+    BACKENDS,
+    STRONG,
+    host_of,
 )
 
 pytestmark = pytest.mark.slow
@@ -50,27 +46,6 @@ SOURCE = """cell Shop {
 }"""
 INDEXES = [index_of(text) for text in (".g:Any", ".g:Int, .n:Int desc", ".tags|items:Int")]
 BY_GROUP, HIGHEST, BY_TAG = INDEXES
-STRONG = "consistency: strong"
-BACKENDS = {
-    "memory": (lambda _: standalone, STRONG),
-    "sqlite": (on_disk, STRONG),
-    "raft-1": (lambda _: embedded, STRONG),
-    "raft-3": (of_three, STRONG),
-    "etcd": (on_etcd, STRONG),
-    "postgres": (on_postgres, STRONG),
-    "postgres-eventual": (on_postgres, "shard: rows, consistency: eventual"),
-    "postgres-shards": (on_postgres, f"shard: rows, brief, kept, {STRONG}"),
-    "remote": (lambda _: remote, STRONG),
-    "eventual": (of_three, "consistency: eventual"),
-    "causal": (of_three, "consistency: causal"),
-    "sharded": (of_three, "shard: rows, consistency: eventual"),
-}
-
-
-def host_of(name, request):
-    make = BACKENDS[name][0]
-    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
-    return make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))
 
 
 @cache

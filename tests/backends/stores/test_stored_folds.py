@@ -13,9 +13,8 @@ from somart.core.storage import index_expressions
 from somart.core.storage.indexes import Index, index_of
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
-from tests.backends.stores.engine_hosts import run
-from tests.backends.stores.test_planned_queries import call, loaded
-from tests.backends.stores.test_store_conformance import BACKENDS, host_of
+from tests.backends.stores.engine_hosts import BACKENDS, host_of, run
+from tests.backends.stores.query_programs import call, loaded
 
 pytestmark = pytest.mark.slow
 

@@ -16,6 +16,7 @@ from typing import Any
 
 from tests.support import forked
 from tests.support.paths import ROOT
+from tests.support.postgres import wait_until
 
 RUNTIME = ROOT / "somart"
 START_SECONDS = 60
@@ -107,3 +108,8 @@ class Server:
 
 def python_module(name: str, python: str = sys.executable) -> list[str]:
     return [python, "-m", name]
+
+
+def bus_of(server):
+    found = wait_until(lambda: re.search(r"bus: listening on :(\d+)", "".join(server.log)), "a bus")
+    return f"127.0.0.1:{found[1]}"

@@ -6,8 +6,7 @@ import re
 import pytest
 
 from somac.cli import run_command
-from tests.compiler.cli.servers import Server, python_module
-from tests.compiler.cli.test_operator_access import bus_of
+from tests.compiler.cli.servers import Server, bus_of, python_module
 
 pytestmark = pytest.mark.slow
 

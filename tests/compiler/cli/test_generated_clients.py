@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from tests.compiler.cli.external_tools import command
 from tests.compiler.cli.servers import Server
 
 pytestmark = pytest.mark.slow
@@ -81,13 +81,6 @@ def node(tmp_path_factory):
     server = Server([sys.executable, "-m", "somac", "serve", "app.cell"], folder, folder / "data")
     yield server
     server.stop()
-
-
-def command(name: str) -> Path:
-    found = shutil.which(name)
-    if found is None:
-        pytest.skip(f"needs the command {name}; see .ci/run")
-    return Path(found)
 
 
 def run(folder: Path, *words: object) -> str:

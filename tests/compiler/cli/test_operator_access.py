@@ -17,8 +17,7 @@ import pytest
 from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
 from somart.core.base import limits
-from tests.compiler.cli.servers import Server, python_module
-from tests.support.postgres import wait_until
+from tests.compiler.cli.servers import Server, bus_of, python_module
 
 pytestmark = pytest.mark.slow
 
@@ -49,11 +48,6 @@ cell Shop {
 }
 cell Notes { memory { notes: Map<String, String> [persistent] } }
 """
-
-
-def bus_of(server):
-    found = wait_until(lambda: re.search(r"bus: listening on :(\d+)", "".join(server.log)), "a bus")
-    return f"127.0.0.1:{found[1]}"
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,8 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.compiler.cli.external_tools import command
 from tests.compiler.cli.servers import python_module, share_bytecode
-from tests.compiler.cli.test_generated_clients import command
 from tests.support import forked
 from tests.support.browser import NEEDED, opened_browser
 from tests.support.ports import free_port

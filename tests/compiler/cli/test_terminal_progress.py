@@ -14,8 +14,7 @@ import pytest
 
 from somac.cli import run_command
 from somart.operator_commands import status_line, terminal
-from tests.compiler.cli.servers import Server
-from tests.compiler.cli.test_operator_access import bus_of
+from tests.compiler.cli.servers import Server, bus_of
 
 IMPORT = """
 cell Rows {

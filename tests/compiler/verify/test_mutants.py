@@ -7,48 +7,18 @@ lines about them.
 
 from __future__ import annotations
 
-import random
 import re
-from collections.abc import Iterator
-from functools import cache
 
 import pytest
 
 from somac.frontend import nodes as n
-from somac.frontend.program import Program, sections
+from somac.frontend.program import Program
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.machines.state_graph import MachineGraph
 from somart.core.base.editions import LATEST
-from tests.support.paths import TESTS
-
-EXAMPLES = TESTS / "programs"
-NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]
-Arrows = tuple[tuple[str, str], ...]
-
-
-@cache
-def original(name: str) -> n.Machine:
-    program = load(EXAMPLES / name / "app.cell").program
-    assert program is not None
-    return next(m for cell in program.live for m in sections(cell, n.Machine))
-
-
-def mutants(name: str) -> Iterator[Arrows]:
-    """Yield the transitions with one defect: one removed, reversed, redirected or added."""
-    machine = original(name)
-    arrows = [(t.source, t.target) for t in machine.transitions]
-    states = MachineGraph(machine).names
-    rng = random.Random(name)
-    for at, (source, target) in enumerate(arrows):
-        rest = (*arrows[:at], *arrows[at + 1 :])
-        yield rest
-        if source != "*":
-            yield (*rest, (target, source))
-        yield (*rest, (source, rng.choice(states)))
-        yield (*arrows, (rng.choice(states), rng.choice(states)))
-        yield (*rest, ("*", target))
+from tests.compiler.verify.machine_mutants import EXAMPLES, NAMES, Arrows, mutants, original
 
 
 def targets(arrows: Arrows, state: str) -> list[str]:

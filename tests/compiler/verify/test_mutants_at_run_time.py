@@ -26,7 +26,7 @@ from somac.verify.machines.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
-from tests.compiler.verify.test_mutants import NAMES, Arrows, mutants, original
+from tests.compiler.verify.machine_mutants import NAMES, Arrows, mutants, original
 from tests.compiler.verify.verify_reference import holds_in
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state

@@ -4,7 +4,10 @@ import pytest
 
 from somac.cli.commands import invoke
 from somac.verify.results.report import verdict_of
-from tests.compiler.verify.test_workflow_proofs import termination  # noqa: F401
+from tests.compiler.verify.workflow_verdicts import termination
+
+__all__ = ["termination"]  # fixtures
+
 
 pytestmark = pytest.mark.slow
 
@@ -65,14 +68,14 @@ VISIBLE = {
 
 
 @pytest.mark.parametrize("name", HIDDEN)
-def test_a_wait_for_a_row_that_its_user_may_not_see_is_not_proved(termination, name):  # noqa: F811
+def test_a_wait_for_a_row_that_its_user_may_not_see_is_not_proved(termination, name):
     verdict = termination(HIDDEN[name])
     assert verdict_of(verdict) == "inconclusive"
     assert "a run acts as its user" in verdict.message
 
 
 @pytest.mark.parametrize("name", VISIBLE)
-def test_a_wait_for_a_row_that_its_user_sees_is_proved(termination, name):  # noqa: F811
+def test_a_wait_for_a_row_that_its_user_sees_is_proved(termination, name):
     verdict = termination(VISIBLE[name])
     assert verdict_of(verdict) == "proved", verdict.message
     needs = dict(verdict.remarks)["needs"]
@@ -81,12 +84,12 @@ def test_a_wait_for_a_row_that_its_user_sees_is_proved(termination, name):  # no
 
 
 @pytest.mark.parametrize(("name", "may_park"), [("owner", True), ("system", False)])
-def test_a_proof_assumes_that_no_run_loses_access(termination, name, may_park):  # noqa: F811
+def test_a_proof_assumes_that_no_run_loses_access(termination, name, may_park):
     assumed = dict(termination(VISIBLE[name]).remarks).get("assumes", "")
     assert ("lost access to its row in `asks`" in assumed) == may_park
 
 
-def test_nothing_is_known_about_the_user_of_a_run_that_is_handed_over(termination):  # noqa: F811
+def test_nothing_is_known_about_the_user_of_a_run_that_is_handed_over(termination):
     more = """on assign(id: String, user: String) [POST "/assign", role(admin), bypass_policies] {
         hand_over(id, "review", user, [], { org: 0 })
     }"""

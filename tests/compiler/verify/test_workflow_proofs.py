@@ -2,19 +2,16 @@
 
 import pytest
 
-from somac.check import check
 from somac.cli.commands import invoke
-from somac.frontend.diagnostics import Severity
-from somac.load import load_text
 from somac.prove.goals.program_model import ProgramModel
 from somac.prove.goals.verdicts import Effort, Verdicts
 from somac.prove.invariants.induction import Induction, OutOfResources
-from somac.reports import liveness_verdicts
-from somac.verify import verify
 from somac.verify.results.report import verdict_of
-from somart.core.base.editions import LATEST
-from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.compiler.verify.workflow_verdicts import program_of, termination
+
+__all__ = ["termination"]  # fixtures
+
 
 pytestmark = pytest.mark.slow
 
@@ -47,31 +44,10 @@ def source_of(body, more="", head=""):
     return SHOP.replace("BODY", body).replace("MORE", more).replace("HEAD", head)
 
 
-def program_of(source):
-    loaded = load_text(source, "shop.cell", edition=LATEST)
-    assert loaded.program, loaded.diagnostics
-    diagnostics = check(loaded.program, manifest_of(""))
-    assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
-    return loaded.program
-
-
 def is_proved(source):
     model = ProgramModel(program_of(source), manifest_of(""))
     (proof,) = Verdicts(model, effort=Effort.CHEAP_FACTS).proofs()
     return proof.proved
-
-
-@pytest.fixture
-def termination(monkeypatch):
-    """Return the prover's verdict, without a search for a counterexample."""
-    monkeypatch.setattr(liveness_verdicts._Judge, "_search", lambda *_, **__: None)
-
-    def verdict(source, toml=""):
-        program, manifest = program_of(source), manifest_of(toml)
-        report = verify([program], manifest, delivers)
-        return liveness_verdicts.with_liveness(report, program, manifest).verdicts[-1]
-
-    return verdict
 
 
 def test_a_rule_across_steps_needs_no_handwritten_lemma():

@@ -12,13 +12,13 @@ from somac.cli.source_commands.inspect_commands import explain_code
 from somac.frontend.catalogue.builtins import BUILTINS, NATIVE
 from somac.frontend.expansion.builtin_types import FORMATTED
 from somac.reference.entries import BuiltinDoc, documented, entries
-from somac.reference.page import ROWS, SETTING, page
-from tests.project.docs.test_docs import MANIFEST, Shell
+from somac.reference.page import page
+from tests.project.docs.example_programs import MARK, builtins_program
+from tests.project.docs.pages import MANIFEST, Shell
 from tests.support import forked
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "reference" / "builtins.md"
-MARK = "--- "
 SERVED = """
 cell Doubles {
     on double(n: Int) { n * 2 }
@@ -63,21 +63,6 @@ def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:
     assert "did you mean 'split'?" in capsys.readouterr().err
 
 
-def program(examples: list[BuiltinDoc]) -> str:
-    """Return a program with a handler for each example, and one that prints all the results."""
-    handlers, shows = [], []
-    for number, entry in enumerate(examples):
-        native = entry.name not in BUILTINS
-        rows = "" if native or "rows" not in entry.example else ROWS
-        mark = " [native]" if native else ""
-        handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")
-        value = (
-            f"let v{number} = example{number}() if v{number} != () {{ print(to_json(v{number})) }}"
-        )
-        shows.append(f'{value} print("{MARK}{entry.name}")')
-    return "\n".join([SETTING, *handlers, "on run() {", *shows, "}", "}"])
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("deprecated", [False, True])
 def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Path) -> None:
@@ -87,7 +72,7 @@ def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Pat
     (tmp_path / "secret").write_text("s" * 32, "utf-8")
     manifest = "" if deprecated else MANIFEST + '[auth.jwt]\nsecret = "file:secret"\n'
     (tmp_path / "soma.toml").write_text(manifest, "utf-8")
-    (tmp_path / "page.cell").write_text(shell.ported(program(examples)), "utf-8")
+    (tmp_path / "page.cell").write_text(shell.ported(builtins_program(examples)), "utf-8")
     try:
         if not deprecated:
             shell.run("soma serve served.cell -p 8080 --data served &")

@@ -19,8 +19,8 @@ from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
-from tests.project.docs import test_language
-from tests.project.docs.test_docs import LINK, fences
+from tests.project.docs.example_programs import EXAMPLE, check_example
+from tests.project.docs.pages import LINK, fences
 from tests.support.paths import ROOT
 
 PATH = ROOT / "docs" / "reference" / "cheat-sheet.md"
@@ -90,8 +90,8 @@ def test_an_absent_construct_is_rejected_and_its_replacement_is_accepted(
 
 @pytest.mark.slow
 def test_the_statements_print_their_output(tmp_path: Path) -> None:
-    [(statements, output)] = test_language.EXAMPLE.findall(PAGE)
-    test_language.test_example(statements, output, tmp_path)
+    [(statements, output)] = EXAMPLE.findall(PAGE)
+    check_example(statements, output, tmp_path)
 
 
 @pytest.mark.slow

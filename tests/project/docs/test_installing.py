@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.project.docs.test_docs import Fence, fences, type_pages
+from tests.project.docs.pages import Fence, fences, type_pages
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "handbook" / "getting-started.md"

@@ -19,8 +19,8 @@ from somac.reference.entries import entries
 from somart.core.base import limits as runtime
 from somart.core.http.messages.limits import DEFAULT_LIMITS as SERVER
 from somart.core.protocols.wire.cluster_config import ClusterConfig
-from tests.project.docs import test_builtins, test_language
-from tests.project.docs.test_docs import FENCE, LINK, fences
+from tests.project.docs.example_programs import EXAMPLE, builtins_program, complete_program
+from tests.project.docs.pages import FENCE, LINK, fences
 from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
@@ -81,7 +81,7 @@ def test_an_older_form_is_a_problem(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
     programs = {
-        f"{page.name}:{block.line}": test_language.program(block.body)
+        f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         if page.name not in ("editions.md", "diagnostics.md")
         for block in fences(page)
@@ -95,7 +95,7 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
         if is_library or block.title.endswith(".py"):
             (tmp_path / block.title).write_text(block.body, "utf-8")
     current = [entry for entry in entries().values() if not entry.is_deprecated]
-    programs["builtins.txt"] = test_builtins.program(current)
+    programs["builtins.txt"] = builtins_program(current)
     found = [f"{at}: {one}" for at, text in programs.items() for one in problems(text, tmp_path)]
     assert not found, "\n".join(found)
 
@@ -182,7 +182,7 @@ OPENING_LINES = 30
 def test_a_reference_page_starts_with_a_tested_example(page: Path) -> None:
     """test_docs.py runs `console` blocks, and test_language.py programs with an `output`."""
     opening = re.split(r"^(?:## |\| )", page.read_text("utf-8"), flags=re.MULTILINE)[0]
-    assert "```console\n$ " in opening or test_language.EXAMPLE.search(opening)
+    assert "```console\n$ " in opening or EXAMPLE.search(opening)
     assert sum(block[3].count("\n") for block in FENCE.finditer(opening)) <= OPENING_LINES
 
 

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.project.docs.test_docs import MANIFEST, fences
+from tests.project.docs.pages import MANIFEST, fences
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
 from tests.support.postgres import wait_until

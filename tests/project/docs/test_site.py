@@ -11,7 +11,7 @@ import pytest
 from somac import __version__
 from somac.cli.source_commands.doc import document_program
 from somac.docgen.static_site import SitePage, write_site
-from tests.project.docs.test_docs import LINK
+from tests.project.docs.pages import LINK
 from tests.support.browser import NEEDED, opened_browser
 from tests.support.paths import ROOT
 

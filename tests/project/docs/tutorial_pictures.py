@@ -17,7 +17,7 @@ from pathlib import Path
 from playwright.sync_api import Browser
 
 from somart.core.base.dashboard_token import dashboard_token
-from tests.project.docs.test_docs import SHELLS, Shell, fences, pattern, steps
+from tests.project.docs.pages import SHELLS, Shell, fences, pattern, steps
 from tests.support.browser import opened_browser
 from tests.support.paths import ROOT
 

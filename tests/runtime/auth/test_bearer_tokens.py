@@ -4,20 +4,18 @@ import json
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
-from pathlib import Path
 
 import jwt
 import pytest
 import trio
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from trio.testing import MockClock
 
-from somac.manifest import parse_manifest
 from somart.core.base import limits
 from somart.core.http.auth.secrets import MissingSecret
 from somart.core.http.messages.message import Request
 from somart.tokens.bearer_tokens import IdentityProvider
 from tests.runtime.auth.served_programs import Served
+from tests.runtime.auth.token_settings import KEYS, OWN, SECRET, manifest_of
 
 PROGRAM = """cell Api {
     on login(name: String) [POST "/login", public] { issue_token(name, ["clerk"]) }
@@ -29,15 +27,7 @@ PROGRAM = """cell Api {
     on out(req: Request) [POST "/out", user] { sign_out(req.user) }
     on open() [GET "/open"] { 1 }
 }"""
-SECRET = "0123456789abcdef" * 2
-OWN = '[auth.jwt]\nsecret = "env:SECRET"\nscheme = "Token"\nhours = 2\n'
-KEYS = {"rsa": rsa.generate_private_key(65537, 2048), "ec": ec.generate_private_key(ec.SECP256R1())}
-KEYS["ed"] = ed25519.Ed25519PrivateKey.generate()
 ALGORITHM = {"rsa": "RS256", "ec": "ES256", "ed": "EdDSA"}
-
-
-def manifest_of(text):
-    return parse_manifest(f'[package]\nname = "api"\n{text}', Path("soma.toml"), "api")
 
 
 def serve(text, secret=SECRET):

@@ -14,7 +14,7 @@ import trio
 
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
-from tests.runtime.auth.test_bearer_tokens import KEYS, OWN, SECRET, manifest_of
+from tests.runtime.auth.token_settings import KEYS, OWN, SECRET, manifest_of
 
 pytestmark = pytest.mark.slow
 

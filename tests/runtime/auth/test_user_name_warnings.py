@@ -4,7 +4,7 @@ import pytest
 
 from somac.check import check
 from somac.load import load_text
-from tests.runtime.auth.test_bearer_tokens import OWN, manifest_of
+from tests.runtime.auth.token_settings import OWN, manifest_of
 
 PASSWORD = 'on f(name: String) [POST "/f", public] { hash_password(name)  sign_in(NAME) }'
 PLAIN = PASSWORD.replace("NAME", "name")

@@ -20,8 +20,7 @@ from somart.core.backends.tables.reader import TableReader
 from somart.core.base import limits
 from somart.core.jobs.maintenance import sweep
 from somart.core.storage.index_ranges import IndexRange
-from tests.runtime.core.restartable_apps import compiled
-from tests.runtime.core.test_indexes import (
+from tests.runtime.core.index_scenarios import (
     TEXT,
     are_complete,
     audit,
@@ -32,6 +31,7 @@ from tests.runtime.core.test_indexes import (
     play,
     rebuild,
 )
+from tests.runtime.core.restartable_apps import compiled
 from tests.system.simulation.index_audit import indexes_of
 
 ENDING = compiled(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))

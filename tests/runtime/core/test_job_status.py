@@ -7,7 +7,7 @@ from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.jobs.job_admin import drop, drop_pending
 from somart.core.jobs.running_job import RunningJob
-from tests.runtime.core.test_job_attempts import program, run
+from tests.runtime.core.job_cluster import program, run
 
 __all__ = ["run"]
 

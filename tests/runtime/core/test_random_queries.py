@@ -16,8 +16,8 @@ from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.storage.interface import RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
+from tests.runtime.core.index_scenarios import disturbed
 from tests.runtime.core.restartable_apps import compiled
-from tests.runtime.core.test_indexes import disturbed
 
 PROGRAM = """
 cell Shop {{

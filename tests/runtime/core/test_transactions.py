@@ -18,87 +18,16 @@ from somart import (
     App,
     Cell,
     ProgramSpec,
-    Prop,
     SlotDecl,
     SomaError,
     StandaloneEngine,
     Value,
-    handler,
 )
 from somart.core.backends.sqlite.database import Database, storage_error
-from somart.core.errors import require_failed
 from somart.core.model.slot_properties import PLAIN
+from tests.runtime.core.bank_program import BANK
 from tests.runtime.core.gauge_program import Clock
 
-PERSISTENT = (Prop("persistent"),)
-
-
-class Bank(Cell):
-    """Accounts with handlers of both colours."""
-
-    soma_name = "Bank"
-    money = SlotDecl("money", "Map<String, Int>", PERSISTENT)
-    cache = SlotDecl("cache", "Map<String, Int>", (Prop("ephemeral"),))
-
-    @handler("put", "who", "v")
-    def put(self, who: Value, v: Value) -> Value:
-        self.money.set(who, v)
-        self.cache.set(who, v)
-        self.publish("put", who)
-        return v
-
-    @handler("get", "who")
-    def get(self, who: Value) -> Value:
-        return [self.money.get(who), self.cache.get(who)]
-
-    @handler("total")
-    def total(self) -> Value:
-        return sum(self.money.values())
-
-    @handler("refuse", "who")
-    def refuse(self, who: Value) -> Value:
-        raise require_failed(str(self.money.get(who)))
-
-    @handler("slow_add", "who", "v")
-    async def slow_add(self, who: Value, v: Value) -> Value:
-        before = self.money.get(who) or 0
-        await trio.sleep(1)
-        self.money.set(who, before + v)
-        return before + v
-
-
-class Other(Cell):
-    """Another cell: its handlers interleave with those of the bank."""
-
-    soma_name = "Other"
-
-    @handler("slow_add", "who", "v")
-    async def slow_add(self, who: Value, v: Value) -> Value:
-        return await self.delegate_async("Bank", "slow_add", who, v)
-
-    @handler("slow_sum")
-    async def slow_sum(self) -> Value:
-        bank = self.app.Bank  # type: ignore[attr-defined]
-        first = bank.money.len()
-        await trio.sleep(1)
-        return [first, bank.money.len(), sum(bank.money.values())]
-
-    @handler("put", "who", "v")
-    def put(self, who: Value, v: Value) -> Value:
-        return self.delegate("Bank", "put", who, v)
-
-
-class Third(Other):
-    """One more of them."""
-
-    soma_name = "Third"
-
-    @handler("slow_add", "who", "v")
-    async def slow_add(self, who: Value, v: Value) -> Value:
-        return await self.delegate_async("Bank", "slow_add", who, v)
-
-
-BANK = ProgramSpec("bank", (Bank, Other, Third))
 Start = Callable[..., App]
 
 
@@ -423,7 +352,7 @@ def test_events_arrive_after_the_commit_and_slow_subscribers_are_dropped(
 
 CHILD = """
 import sys
-from tests.runtime.core.test_transactions import BANK
+from tests.runtime.core.bank_program import BANK
 from somart import App, StandaloneEngine
 app = App(BANK, StandaloneEngine(sys.argv[1]))
 number = int(sys.argv[2])

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.runtime.http.test_node import HANDSHAKE, RunningNode, node, read_until
+from tests.runtime.http.socket_nodes import HANDSHAKE, RunningNode, node, read_until
 from tests.support.browser import CHROMIUM, opened_browser
 from tests.support.paths import ROOT
 from tests.support.ports import free_port

@@ -1,15 +1,15 @@
 """Streamed files when the version of their program changes."""
 
-import subprocess
-import sys
-
 import pytest
 
 from somac.cli import run_command
 from somart.core.model.stored_types import WireOptions
 from somart.core.schema.model import to_json
 from tests.backends.postgres.node_processes import wait_until
-from tests.runtime.http.test_streamed_files import Drive
+from tests.runtime.http.file_versions import failed_start, failure_of, project, start
+
+__all__ = ["project"]  # fixtures
+
 
 pytestmark = pytest.mark.slow
 
@@ -37,31 +37,6 @@ REKEYED = (
     .replace('files.set("a"', 'files.set((1, "a")')
     .replace("on put", "migrate 1 { convert keys files(id: String) { (1, id) } }\n    on put")
 )
-
-
-@pytest.fixture(autouse=True)
-def project(tmp_path, monkeypatch):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
-    monkeypatch.chdir(tmp_path)
-
-
-def start(folder, text, url=None, name="node"):
-    program = folder / f"{name}.cell"
-    program.write_text(text)
-    options = () if url else ("--data", str(folder / "data"))
-    return Drive(folder, name, url, *options, program=program)
-
-
-def failure_of(*words):
-    command = [sys.executable, "-m", "somac", *words]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert ended.returncode != 0, ended.stdout
-    return ended.stdout + ended.stderr
-
-
-def failed_start(folder, text):
-    (folder / "next.cell").write_text(text)
-    return failure_of("serve", "next.cell", "-p", "0", "--data", "data")
 
 
 def test_a_version_that_does_not_stream_leaves_stored_files_alone(tmp_path):

@@ -9,7 +9,10 @@ from threading import Thread
 import pytest
 
 from tests.backends.postgres.node_processes import wait_until
-from tests.runtime.http.test_streamed_files import MIB, SMALL, backend, start  # noqa: F401
+from tests.runtime.http.drive_nodes import MIB, SMALL, backend, start
+
+__all__ = ["backend", "start"]  # fixtures
+
 
 pytestmark = pytest.mark.slow
 
@@ -116,7 +119,7 @@ PROGRAM = """cell Drive {
 
 
 @pytest.fixture
-def node(start, tmp_path):  # noqa: F811
+def node(start, tmp_path):
     (tmp_path / "functions.py").write_text(FUNCTIONS)
     with start(text=PROGRAM) as started:
         started.put("/files/a", SMALL, {"Content-Type": "image/png"})
@@ -185,7 +188,7 @@ def test_a_file_beyond_the_limit_of_memory_is_read_in_ranges(node):
     assert node.send("POST", "/record")[0] == 422
 
 
-def test_a_run_keeps_its_generated_files_across_a_restart(node, start):  # noqa: F811
+def test_a_run_keeps_its_generated_files_across_a_restart(node, start):
     call(node, "POST", f"/runs?size={8 * MIB}")
     wait_until(lambda: b"waiting" in call(node, "GET", "/runs"), "the run waits")
     node.stop()

@@ -8,8 +8,11 @@ import pytest
 from somac.cli import run_command
 from somart.core.values.file_references import ID_PREFIX
 from tests.backends.postgres.node_processes import wait_until
-from tests.runtime.http.test_file_deploys import failed_start, project, start  # noqa: F401
-from tests.runtime.http.test_streamed_files import SMALL
+from tests.runtime.http.drive_nodes import SMALL
+from tests.runtime.http.file_versions import failed_start, project, start
+
+__all__ = ["project"]  # fixtures
+
 
 pytestmark = pytest.mark.slow
 

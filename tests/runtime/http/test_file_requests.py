@@ -6,7 +6,7 @@ from threading import Thread
 import psycopg
 import pytest
 
-from tests.runtime.http.test_streamed_files import ANN, LARGE, Drive
+from tests.runtime.http.drive_nodes import ANN, LARGE, Drive
 
 pytestmark = pytest.mark.slow
 

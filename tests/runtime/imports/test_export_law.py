@@ -14,8 +14,8 @@ from somac.cli import run_command
 from somac.cli.data_commands.export import ExportOptions, export_data, output_of
 from somac.data.sql.snapshot import open_snapshot
 from tests.runtime.imports.adopted_projects import connect, create_project, execute
+from tests.runtime.imports.generated_tables import NAMES, create_table, quoted
 from tests.runtime.imports.import_service import Service
-from tests.runtime.imports.test_adoption_law import NAMES, create_table, quoted
 from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow

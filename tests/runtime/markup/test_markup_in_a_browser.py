@@ -7,7 +7,7 @@ import random
 import pytest
 
 from tests.runtime.markup.marked_programs import page
-from tests.runtime.markup.test_no_value_makes_a_tag import PIECES, SEED, TEMPLATE
+from tests.runtime.markup.markup_samples import PIECES, SEED, TEMPLATE
 from tests.support.browser import NEEDED, opened_browser
 
 pytestmark = [pytest.mark.slow, NEEDED]

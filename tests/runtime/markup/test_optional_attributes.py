@@ -11,7 +11,7 @@ from somac.frontend import nodes as n
 from somac.resolve.web.html_contexts import read_template
 from somac.typecheck.checked_constant import _escaped
 from tests.runtime.markup.marked_programs import app_of, codes
-from tests.runtime.markup.test_no_value_makes_a_tag import PIECES, Shape
+from tests.runtime.markup.markup_samples import PIECES, Shape
 
 
 def rendered(template: str, value: Any, declared: str = "Any") -> str:

@@ -101,3 +101,31 @@ class Project:
             call.app = app
             call.finish = lambda: trio.run(run_pending, app, print)
             yield call
+
+
+ROWS = """
+cell Shop {
+    memory { rows: Map<String, Row> [persistent] }
+    on put(row: Map) { rows.set("k", from_json(to_json(row), Row)) }
+    on show() { to_json(rows["k"]) }
+}
+"""
+NESTED = r"""
+cell type Part { a: Int, gone: Int? }
+cell type Tree { children: List<Tree>, gone: Int? }
+cell type Kind [tag("kind")] {
+    variants { Plain = "plain", Boxed { a: Int, gone: Int? } = "boxed" }
+}
+cell type Pair { variants { Both(Part, Int), Neither } }
+cell type Fixed {
+    code: String [pattern("^[a-z]{2}$"), wire("Code")] = "ab"
+    text: String = "{{x}}\r"
+    price: Decimal [ge(0.5)] = decimal("1.50")
+    pair: Pair = Neither
+    day: Date = "2028-02-29"
+    sizes: List<Int [ge(1)]> = [1]
+    raw: Bytes = bytes("a")
+}
+cell type Row { part: Part, maybe: Part?, parts: List<Part>, named: Map<String, Part>
+    tree: Tree, kind: Kind, fixed: Fixed }
+"""

@@ -18,8 +18,7 @@ from somac.data.schema_file import read_schema_file
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.testing import TestApp
-from tests.runtime.migrations.migration_project import HOLE, Project
-from tests.runtime.migrations.test_migration_writing import NESTED, ROWS
+from tests.runtime.migrations.migration_project import HOLE, NESTED, ROWS, Project
 
 pytestmark = pytest.mark.slow
 

@@ -15,8 +15,15 @@ from somart.testing import TestApp
 from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
 from tests.runtime.migrations.deployments import SIZES, Deployment, request, wait_for
 from tests.runtime.migrations.migration_programs import spec_of
-from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, step, stored
-from tests.runtime.migrations.test_rejected_steps import MANIFEST
+from tests.runtime.migrations.migration_steps import (
+    MANIFEST,
+    call,
+    finish,
+    opened,
+    started,
+    step,
+    stored,
+)
 from tests.runtime.migrations.version_pairs import SCALE
 
 pytestmark = pytest.mark.slow

@@ -1,6 +1,5 @@
 """Prepare, serve side by side and complete, on a simulated database and in virtual time."""
 
-import functools
 import json
 import math
 
@@ -9,15 +8,12 @@ import trio
 
 from somac.cli import run_command
 from somart import SomaError
-from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.bus.program_fingerprint import difference, digests_of
-from somart.core.errors import UNAVAILABLE
 from somart.core.executor.deploy_link import Peer
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.operations.status.node_overview import deploy_status, state_of
-from somart.core.schema.deploy import Deploy
 from somart.core.schema.grace_period import GracePeriod
-from somart.core.schema.validation import Validation
+from tests.runtime.migrations.concurrent_versions import ANN, FIELDS, converting, shop
 from tests.runtime.migrations.migration_programs import (
     NEW,
     OLD,
@@ -26,75 +22,11 @@ from tests.runtime.migrations.migration_programs import (
     spec_of,
     strong,
 )
-from tests.runtime.migrations.test_migration_upgrades import (
-    Node,
-    call,
-    fill,
-    in_virtual_time,
-    until,
-)
-from tests.runtime.migrations.test_side_by_side import ANN, FIELDS, converting, shop
-from tests.system.simulation.remote_database import RemoteDatabase
+from tests.runtime.migrations.shared_database import GRACE, call, fill, on_cluster, phase, until
 
-GRACE = 20
 PLAIN = shop(FIELDS)
 UNIQUE = PLAIN.replace("persistent", "persistent, unique(name)", 1)
 IRREVERSIBLE = converting("name: String", "{ name: u.name }")
-
-
-class Cluster:
-    def __init__(self, nursery):
-        self.nursery, self.database, self.nodes = nursery, RemoteDatabase(wall_clock), []
-        self.is_down = False
-
-    def launch(self, source):
-        node = Node(source, self.database, len(self.nodes))
-        node.app.node, node.is_alive, node.is_ready = f"n{len(self.nodes)}", True, False
-        node.app.deploy.census = functools.partial(self._census, node)
-        node.deploy, node.scope = Deploy(node.app, node.log.append), trio.CancelScope()
-        self.nodes.append(node)
-        self.nursery.start_soon(self._run, node)
-        return node
-
-    async def start(self, source):
-        node = self.launch(source)
-        await until(lambda: node.is_ready)
-        return node
-
-    async def _run(self, node):
-        with node.scope:
-            await node.deploy.prepare()
-            async with node.running(), trio.open_nursery() as tasks:
-                if node.app.rules:
-                    tasks.start_soon(Validation(node.app, node.log.append).run)
-                await tasks.start(node.deploy.watch)
-                node.is_ready = True
-
-    async def _census(self, asking):
-        if self.is_down:
-            raise SomaError("no database", UNAVAILABLE)
-        others = (
-            node for node in self.nodes if node is not asking and not node.scope.cancel_called
-        )
-        return [Peer(node.app.node, node.app.deploy.version, node.is_alive) for node in others]
-
-
-def on_cluster(scenario):
-    async def run():
-        async with trio.open_nursery() as nursery:
-            await scenario(Cluster(nursery))
-            nursery.cancel_scope.cancel()
-
-    @pytest.mark.slow
-    def test(monkeypatch):
-        monkeypatch.setenv("SOMA_COMPLETE_AFTER", str(GRACE))
-        in_virtual_time(run)
-
-    return test
-
-
-def phase(node):
-    return node.app.deploy.status["phase"]
 
 
 @on_cluster

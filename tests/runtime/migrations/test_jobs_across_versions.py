@@ -5,8 +5,7 @@ import trio
 
 from somart.core.jobs.dispatcher import JobDispatcher
 from tests.runtime.migrations.migration_programs import one_quick
-from tests.runtime.migrations.test_deploy_sequence import Cluster
-from tests.runtime.migrations.test_migration_upgrades import call, in_virtual_time
+from tests.runtime.migrations.shared_database import Cluster, call, in_virtual_time
 
 pytestmark = pytest.mark.slow
 

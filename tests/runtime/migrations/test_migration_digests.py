@@ -13,7 +13,7 @@ from somac.formatter import format_text
 from somart import SomaError
 from somart.core.base.editions import LATEST
 from tests.runtime.migrations.migration_programs import digest_of
-from tests.runtime.migrations.test_migration_runs import (
+from tests.runtime.migrations.migration_steps import (
     TIMES,
     counters,
     finish,

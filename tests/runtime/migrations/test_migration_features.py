@@ -16,29 +16,16 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
 from tests.backends.cluster.processes import Cluster, build, until
 from tests.backends.stores.engine_hosts import of_three, on_postgres, run
+from tests.runtime.migrations.feature_shop import CENTS, TIMES, shop
 from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of, strong
-from tests.runtime.migrations.test_migration_runs import call, finish, opened, step, stored
-
-
-def shop(slot, more=""):
-    return f"""
-    cell type User {{ email: String, age: Int }}
-    cell Shop {{
-        memory {{ {slot} }}
-        on put(id: Any, row: Any) {{ rows.set(id, row) }}
-        on one(id: Any) {{ rows.get(id) }}
-        {more}
-    }}"""
-
+from tests.runtime.migrations.migration_steps import call, finish, opened, step, stored
 
 UNIQUE = "rows: Map<String, User> [persistent, unique(email)]"
 LOWER = "migrate 1 { convert rows(u: User) { { ...u, email: lowercase(u.email) } } }"
 USERS = {f"u{n}": {"email": f"E{n}", "age": n} for n in range(9)}
 USERS["u8"]["email"] = "e1"
 DUPLICATE = r"row .u[18]. of slot 'rows': the result violates unique\(email\), as does row .u[18]."
-CENTS = "rows: Map<String, Int> [persistent]"
 BOUNDED = CENTS + "\n invariant (rows.get(_key) ?? 0) < 1000"
-TIMES = "migrate 1 { convert rows(old: Int) { old * 100 } }"
 AMOUNTS = {"a": 1, "b": 10, "c": 2}
 TOO_MUCH = r"row .b. of slot 'rows': the result violates the invariant `.* < 1000`"
 

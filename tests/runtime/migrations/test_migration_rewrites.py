@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from contextlib import asynccontextmanager
-
 import pytest
 import trio
 
 from somac.data.migration_check import compare
 from somart import SomaError
 from somart.core.executor.job_binding import arguments_for
-from somart.core.schema.start import check_schema, check_schema_blocking
-from somart.core.storage.hints import pages
+from somart.core.schema.start import check_schema_blocking
 from somart.core.txn.outbox.job_outbox import decode_job
-from tests.backends.stores.engine_hosts import Calls, of_three, on_disk, on_postgres
+from tests.backends.stores.engine_hosts import of_three
+from tests.runtime.migrations.feature_shop import CENTS, TIMES, shop
+from tests.runtime.migrations.migration_hosts import host_of, rows_of, serving
 from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of
-from tests.runtime.migrations.test_migration_features import CENTS, TIMES, shop
-from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, step, stored
+from tests.runtime.migrations.migration_steps import call, finish, opened, started, step, stored
 
 OLD = """
 cell type Note { cents: Int }
@@ -71,28 +69,6 @@ SCALE = "scale { replicas: 3, shard: stock, consistency: strong, tolerance: 1 }"
 def shown(count):
     rows = [([10 * n, str(n)], 10 * n, {"total": str(n)}, "hidden") for n in range(count)]
     return [list(column) for column in zip(*rows, strict=True)]
-
-
-@asynccontextmanager
-async def serving(host, source):
-    """Start all nodes of a host at once."""
-    async with host(spec_of(source)) as apps, trio.open_nursery() as checks:
-        async with trio.open_nursery() as starts:
-            for app in apps:
-                starts.start_soon(check_schema, app, print, checks)
-        yield Calls(apps)
-
-
-def host_of(backend, request):
-    if backend in ("postgres", "shards"):
-        return on_postgres(
-            request.getfixturevalue("database_url" if backend == "postgres" else "shard_urls"), 1
-        )
-    return (on_disk if backend == "single" else of_three)(request.getfixturevalue("tmp_path"))
-
-
-async def rows_of(app, table):
-    return [entry.value async for page in pages(app.engine, table) for _, entry in page]
 
 
 @pytest.mark.slow

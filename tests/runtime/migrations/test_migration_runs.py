@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import json
 import random
-from functools import partial
 
 import pytest
 import trio
 
 from somac.data.migration_check import compare
-from somart import App, SomaError
-from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
-from somart.core.migrations.runner import CellRunner, run_migrations, run_pending
+from somart import SomaError
+from somart.core.migrations.runner import run_migrations
 from somart.core.schema.start import check_schema_blocking
 from somart.core.txn.transaction import drive
 from somart.core.values.slot_keys import escaped
@@ -24,35 +21,20 @@ from tests.runtime.migrations.migration_programs import (
     new_user,
     old_user,
     one_quick,
-    spec_of,
+)
+from tests.runtime.migrations.migration_steps import (
+    TIMES,
+    call,
+    counters,
+    finish,
+    opened,
+    started,
+    step,
+    stored,
 )
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")
-
-
-def opened(source, folder, edition=LATEST):
-    return App(spec_of(source, edition=edition), StandaloneEngine(folder))
-
-
-def call(app, handler, *args):
-    return app.call("Shop", handler, list(args))
-
-
-def stored(app, table):
-    handle = next(one for one in app.engine.tables if one.name == f"Shop.{table}")
-    return {key: entry.value for key, entry in app.engine.hints().scan(handle)}
-
-
-def step(app, size=4):
-    runner = CellRunner(app, app.migrations, app.migrations.cells[0], lambda _: None)
-    return trio.run(partial(runner.step, size, may_start=True))
-
-
-def finish(app):
-    lines = []
-    trio.run(run_pending, app, lines.append)
-    return lines
 
 
 @pytest.fixture
@@ -149,16 +131,6 @@ def test_a_failing_row_is_named_and_nothing_is_converted(data, zip_code, reason)
         assert stored(app, "users")["u20"] == new_user(20)
 
 
-def counters(*migrations):
-    return f"""cell Shop {{
-        memory {{ cents: Map<String, Int> [persistent] }}
-        on put(id: String, amount: Int) {{ cents.set(id, amount) }}
-        on one(id: String) {{ cents.get(id) }}
-        {" ".join(migrations)}
-    }}"""
-
-
-TIMES = "migrate 1 { convert cents(old: Int) { old * 100 } }"
 PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 
 
@@ -227,12 +199,6 @@ def test_a_check_from_before_a_rollback_is_repeated(data):
     serve_until(NEW, "no such zip code")
     with opened(OLD, data) as app:
         assert call(app, "one", "u00") == old_user(0)
-
-
-def started(source, folder, *words, edition=LATEST):
-    with opened(source, folder, edition=edition) as app:
-        check_schema_blocking(app, pytest.fail)
-        return call(app, *words)
 
 
 @pytest.mark.parametrize("steps", [0, 9])

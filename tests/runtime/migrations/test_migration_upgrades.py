@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 
@@ -11,13 +10,12 @@ import pytest
 import trio
 import trio.testing
 
-from somart import App, SomaError
+from somart import SomaError
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.jobs.transactions import commit
-from somart.core.migrations.runner import CellRunner, run_migrations, run_pending
+from somart.core.migrations.runner import CellRunner, run_pending
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
-from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.backends.stores.engine_hosts import of_three, on_postgres, run
 from tests.runtime.migrations.migration_programs import (
     NEW,
@@ -28,51 +26,8 @@ from tests.runtime.migrations.migration_programs import (
     spec_of,
     strong,
 )
+from tests.runtime.migrations.shared_database import ROWS, Node, call, fill, in_virtual_time
 from tests.system.simulation.remote_database import RemoteDatabase
-from tests.system.simulation.remote_store import Network, RemoteStore
-
-ROWS = 20
-
-
-def call(app, handler, *args):
-    return app.invoke("Shop", handler, list(args))
-
-
-async def fill(app):
-    for number in range(ROWS):
-        await call(app, "put", f"u{number:02}", old_user(number))
-
-
-async def until(condition):
-    with trio.fail_after(60):
-        while True:
-            if condition():
-                return
-            await trio.sleep(0.05)
-
-
-class Node:
-    """An app on a simulated database, with its log and the errors that fenced it."""
-
-    def __init__(self, source, database, seed, latency=0.002):
-        network = Network(random.Random(seed), latency=latency)
-        self.app = App(spec_of(strong(source)), RemoteStore(database, network))
-        self.log, self.fenced = [], []
-
-    @asynccontextmanager
-    async def running(self):
-        async with trio.open_nursery() as nursery:
-            await nursery.start(run_migrations, self.app, self.log.append, self.fenced.append)
-            yield
-            nursery.cancel_scope.cancel()
-
-    def is_done(self):
-        return "migration 1 of Shop: done" in self.log
-
-
-def in_virtual_time(scenario):
-    with deterministic_scheduling(1):
-        trio.run(scenario, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 def test_a_step_that_conflicts_with_requests_shrinks_until_it_commits():

@@ -15,12 +15,11 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.schema.check import SchemaMismatch, identify
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.start import check_schema_blocking
+from tests.runtime.migrations.concurrent_versions import shop
 from tests.runtime.migrations.migration_programs import spec_of
-from tests.runtime.migrations.test_deploy_sequence import GRACE, on_cluster, phase
-from tests.runtime.migrations.test_migration_runs import call as call_blocking
-from tests.runtime.migrations.test_migration_runs import opened
-from tests.runtime.migrations.test_migration_upgrades import call, until
-from tests.runtime.migrations.test_side_by_side import shop
+from tests.runtime.migrations.migration_steps import call as call_blocking
+from tests.runtime.migrations.migration_steps import opened
+from tests.runtime.migrations.shared_database import GRACE, call, on_cluster, phase, until
 
 NOTES = """cell type Note { owner: String, team: Int, open: Bool }
 cell Shop {

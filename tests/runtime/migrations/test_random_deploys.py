@@ -19,7 +19,7 @@ from somart.core.migrations.runner import CellRunner
 from somart.core.model.migration_spec import WrongVersion
 from somart.core.schema.deploy import Deploy
 from tests.runtime.migrations.migration_programs import spec_of, strong
-from tests.runtime.migrations.test_migration_upgrades import Node, call, in_virtual_time
+from tests.runtime.migrations.shared_database import Node, call, in_virtual_time
 from tests.support.soak_cases import soak_count
 from tests.system.simulation.remote_database import RemoteDatabase
 

@@ -10,11 +10,11 @@ from somart.core.migrations import rewrites
 from somart.core.schema import rehearsal
 from tests.runtime.migrations.deploy_law import SHORTER_SECONDS, compiled
 from tests.runtime.migrations.deployments import Deployment, request
-from tests.runtime.migrations.version_pairs import MANIFEST_END, SCALE
+from tests.runtime.migrations.migration_steps import MANIFEST
+from tests.runtime.migrations.version_pairs import SCALE
 
 pytestmark = pytest.mark.slow
 
-MANIFEST = f'[package]\nname = "shop"\nedition = "2028"\n{MANIFEST_END}'
 STOCK = """cell Shop {
     memory { stock: Map<Int, Int> [persistent] }
     on init() { stock.set(1, len(stock.keys)) }

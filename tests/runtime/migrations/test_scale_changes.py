@@ -16,7 +16,7 @@ from somart.core.node.options import ServeOptions
 from somart.core.schema.deploy import Deploy
 from tests.backends.stores.engine_hosts import of_three
 from tests.runtime.migrations.migration_programs import spec_of
-from tests.runtime.migrations.test_migration_upgrades import until
+from tests.runtime.migrations.shared_database import until
 
 pytestmark = pytest.mark.slow
 

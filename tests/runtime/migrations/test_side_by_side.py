@@ -16,36 +16,13 @@ from somart.core.schema.check import SchemaMismatch
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.start import check_schema_blocking
 from somart.core.schema.survey import Survey
+from tests.runtime.migrations.concurrent_versions import ANN, FIELDS, converting, shop
+from tests.runtime.migrations.migration_hosts import host_of, serving
 from tests.runtime.migrations.migration_programs import one_quick, spec_of, strong
-from tests.runtime.migrations.test_migration_rewrites import host_of, serving
-from tests.runtime.migrations.test_migration_runs import call, opened, started
-from tests.runtime.migrations.test_migration_upgrades import Node, in_virtual_time, until
+from tests.runtime.migrations.migration_steps import call, opened, started
+from tests.runtime.migrations.shared_database import Node, in_virtual_time, until
 from tests.system.simulation.remote_database import RemoteDatabase
 
-
-def shop(fields, more=""):
-    return f"""
-    cell type Old {{ {FIELDS} }}
-    cell type Name {{ text: String }}
-    cell type User {{ {fields} }}
-    cell Shop {{
-        memory {{
-            users: Map<String, User> [persistent]
-            hashes: Map<String, String> [persistent]
-        }}
-        on put(id: String, user: Any) {{ users.set(id, user) }}
-        on one(id: String) {{ users.get(id) }}
-        on rehash(id: String, hash: String) {{ hashes.set(id, hash) }}
-        {more}
-    }}"""
-
-
-def converting(fields, result, more="", hold=""):
-    return shop(fields, f"migrate 1 {hold} {{ convert users(u: Old) {{ {result} }} {more} }}")
-
-
-FIELDS = "name: String, bio: String?, hash: String"
-ANN = {"name": "Ann", "bio": "Likes tea", "hash": "h1"}
 REVERT = 'revert users(u: User) { { name: u.name, bio: (), hash: "none" } }'
 
 

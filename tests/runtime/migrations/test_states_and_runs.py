@@ -12,10 +12,10 @@ from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.hints import hinted
 from somart.testing import TestApp
 from tests.backends.stores.engine_hosts import of_three
+from tests.runtime.migrations.migration_hosts import host_of, rows_of, serving
 from tests.runtime.migrations.migration_programs import errors_of, spec_of
 from tests.runtime.migrations.migration_project import Project
-from tests.runtime.migrations.test_migration_rewrites import host_of, rows_of, serving
-from tests.runtime.migrations.test_migration_runs import opened, step
+from tests.runtime.migrations.migration_steps import opened, step
 
 pytestmark = pytest.mark.slow
 

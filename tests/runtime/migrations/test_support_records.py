@@ -10,7 +10,7 @@ from somart.core.base import limits
 from somart.core.executor.audit.masking import MASK, mask
 from somart.core.operations.dashboard.support_api import Operator, respond
 from somart.core.schema.start import check_schema_blocking
-from tests.runtime.migrations.test_migration_runs import call, finish, opened, started, stored
+from tests.runtime.migrations.migration_steps import call, finish, opened, started, stored
 
 pytestmark = pytest.mark.slow
 

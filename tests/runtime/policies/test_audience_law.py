@@ -5,7 +5,6 @@ The converse holds too: each member receives every event of the team.
 """
 
 import re
-from contextlib import asynccontextmanager
 from random import Random
 
 import pytest
@@ -14,7 +13,6 @@ import trio
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.http.servers.progress_follower import ProgressFollower
-from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.policies import (
     claim_digests,
     event_audiences,
@@ -24,6 +22,7 @@ from somart.core.policies import (
     row_lifetime,
 )
 from somart.core.txn.cell import Cell
+from tests.runtime.policies.job_dispatch import running
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.support.soak_cases import soak_count
 
@@ -175,15 +174,6 @@ class Client:
             frames += await self._follower.next(1)
         payloads = [event.args for event in events if await self._admits(event)]
         return payloads, re.findall(r'"value": (.*)', frames.decode())
-
-
-@asynccontextmanager
-async def running(backend, source):
-    async with backend.deploy(source, "2028") as version, trio.open_nursery() as nursery:
-        nursery.start_soon(JobDispatcher(version.app, print).run)
-        with trio.fail_after(240):
-            yield version.app
-        nursery.cancel_scope.cancel()
 
 
 async def violations(backend, is_named, seeds, program=PROGRAM):

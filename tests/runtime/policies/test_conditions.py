@@ -11,8 +11,8 @@ from somac.lsp.documents import analyze_document
 from somac.manifest import Manifest
 from somart.cell_tests.runner import run_tests
 from somart.core.context.call_context import SYSTEM, Identity
+from tests.runtime.policies.policy_diagnostics import reported
 from tests.runtime.policies.policy_programs import Service
-from tests.runtime.policies.test_policy_warnings import reported
 
 MATCHES = """
 p.reviewer == WHO

@@ -5,18 +5,10 @@ import pytest
 from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.frontend.diagnostics import Severity
-from somac.load import load_text
 from somac.manifest import Manifest
+from tests.runtime.policies.policy_diagnostics import OWN, loaded
 
 PAGE = "on page() [bounded] { docs.values |> take(5) }"
-OWN = 'policy "p" for d in docs { d.owner == caller.user }'
-
-
-def loaded(text):
-    slots = "docs: Map<Int, Doc> [persistent]  seats: Map<String, Int> [persistent]"
-    slots += " log: List<Doc> [local]"
-    source = f"cell type Doc {{ owner: String }} cell A {{ memory {{ {slots} }}\n{text} }}"
-    return load_text(source, "a.cell", edition="2028")
 
 
 def errors(text):

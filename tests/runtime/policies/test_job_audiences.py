@@ -12,8 +12,8 @@ from somart.core.policies.registry import Policies
 from somart.core.policies.rights import current_caller
 from somart.core.txn.outbox import job_status
 from somart.testing import TestApp
+from tests.runtime.policies.job_dispatch import running
 from tests.runtime.policies.policy_programs import Service
-from tests.runtime.policies.test_audience_law import running
 from tests.runtime.rules.rule_backends import BACKENDS
 
 PROGRAM = """

@@ -4,13 +4,10 @@ import re
 
 import pytest
 
-from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.formatter import format_text
 from somac.frontend.text_edits import apply_edits
-from somac.load import load_text
-from somac.manifest import Manifest
-from tests.runtime.policies.test_declarations import OWN, loaded
+from tests.runtime.policies.policy_diagnostics import OWN, loaded, reported
 
 
 def program(text, types=""):
@@ -35,11 +32,6 @@ def route(body):
 def cascade(policy):
     slot = "notes: Map<Int, Note> [persistent, references(doc -> docs, cascade)]"
     return f'memory {{ {slot} }} policy "any" for n in notes {{ true }} policy "p"{policy}'
-
-
-def reported(source):
-    unit = load_text(source, "a.cell", edition="2028")
-    return [item for item in unit.diagnostics or check(unit.program, Manifest()) if item.counted]
 
 
 @pytest.mark.parametrize(

@@ -5,28 +5,16 @@ import json
 import pytest
 
 from somart.core.context.call_context import SYSTEM
-from tests.runtime.policies.policy_programs import CONDUIT, ROOMS, Service
+from tests.runtime.policies.policy_programs import (
+    CONDUIT,
+    ROOM,
+    ROOM_CHECKS,
+    ROOMS,
+    Service,
+)
 
 pytestmark = pytest.mark.slow
 
-TIMES, ADMIN = {"start": 7, "end": 8}, {"is_admin": True}
-ROOM = {"name": "secret", "seats": 2}
-# A check, its replacement, and a request that only the check would stop.
-ROOM_CHECKS = [
-    (" && booking.org == me(req).org", "", "eve", "GET /bookings/3", None),
-    ("b.org == org && b.end", "b.end", "eve", "GET /bookings?from=0", None),
-    ("        owned(req, id)\n", "", "eve", "DELETE /bookings/3", None),
-    (" && member.org == org", "", "eve", "PUT /members/bob", ADMIN),
-    (" && room.org == me(req).org", "", "eve", "POST /bookings", {"room": 1, **TIMES}),
-    ("booking.owner == req.user || me(req).admin", "true", "bob", "DELETE /bookings/3", None),
-    ("...owned(req, id)", "...show(req, id)", "bob", "PUT /bookings/3", TIMES),
-    ("require me(req).admin", "require true", "bob", "PUT /members/bob", ADMIN),
-    ("admin(req)\n        let room", "let room", "bob", "DELETE /rooms/2", None),
-    ("admin(req)\n        let booking", "let booking", "bob", "POST /bookings/3/confirm", None),
-    ("admin(req).org, name", "me(req).org, name", "bob", "POST /rooms", ROOM),
-    ("admin(req).org, admin", "me(req).org, admin", "bob", "POST /members", {"name": "joe"}),
-    ("require !members.has(name)", "require true", "eve", "POST /members", {"name": "bob"}),
-]
 ARTICLE = "/api/articles/a-1"
 # Conduit leaves these requests to its policies.
 CONDUIT_REQUESTS = [

@@ -11,7 +11,7 @@ import pytest
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.explore import SearchBudget, access_search
-from tests.runtime.policies.test_verified_policies import findings, loaded
+from tests.runtime.policies.policy_findings import findings, loaded
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

@@ -15,12 +15,8 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.cli.pipeline.compile_pipeline import read
 from somac.explore import SearchBudget, explore
 from somac.explore.access_search import find_faults
-from somac.frontend.diagnostics import Severity
-from somac.frontend.program import Program
-from somac.manifest import Manifest
 from somac.prove import prove
 from somac.prove.goals.prover import Prover
 from somac.reports.policy_verdicts import policy_verdicts
@@ -28,8 +24,8 @@ from somac.resolve.access.absence_checks import AbsenceCheck, HiddenRead
 from somac.resolve.access.policies import policies_of
 from somac.resolve.access.policy_gaps import PolicyGaps
 from somac.resolve.access.rights import rights_of
-from tests.runtime.policies.policy_programs import CONDUIT, ROOMS
-from tests.runtime.policies.test_removed_checks import ROOM_CHECKS
+from tests.runtime.policies.policy_findings import findings, loaded
+from tests.runtime.policies.policy_programs import CONDUIT, ROOM_CHECKS, ROOMS
 
 pytestmark = pytest.mark.slow
 
@@ -169,7 +165,6 @@ DEFEATED = {
     "status": f'require get_status(id) != "open" else 409 "busy"\n {ACT}',
 }
 IN_CI = ("absent", "response", "default", "status")
-BUDGET = SearchBudget(0.15)
 
 
 def write(folder: Path, bodies: dict[str, str], more: str = "") -> Path:
@@ -178,23 +173,6 @@ def write(folder: Path, bodies: dict[str, str], more: str = "") -> Path:
     (folder / "soma.toml").write_text('[package]\nname = "notes"\nedition = "2028"\n')
     (folder / "main.cell").write_text(NOTES.replace("HANDLERS", "\n".join([*handlers, more])))
     return folder / "main.cell"
-
-
-def loaded(path: Path) -> tuple[Program, Manifest]:
-    unit = read(str(path))
-    assert unit is not None
-    found = check(unit.program, unit.manifest)
-    assert not [one.message for one in found if one.severity is Severity.ERROR]
-    return unit.program, unit.manifest
-
-
-def findings(path: Path, budget: SearchBudget = BUDGET) -> list[str]:
-    """Return the sentences of all that does not pass, and check that no proof is contradicted."""
-    results, warnings, _ = policy_verdicts(*loaded(path), budget)
-    violated = (proof for x, proof in results if x.status == "fail" and "is hidden" in x.sentence)
-    assert not any(proof.proved for proof in violated)
-    reported = (*(found for found, _ in results), *warnings)
-    return [f"{found.status}: {found.sentence}" for found in reported if found.status != "pass"]
 
 
 @pytest.mark.parametrize("bodies", [REPEATING, RELYING], ids=["repeating", "relying"])

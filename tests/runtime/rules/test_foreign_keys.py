@@ -10,10 +10,9 @@ from somac.manifest import Manifest
 from somac.prove import prove
 from somac.prove.goals.program_model import ProgramModel
 from somac.prove.smt.solver import Solver
-from somart import App, SomaError
-from somart.core.jobs.transactions import transact
-from somart.core.txn.transaction import CURRENT, fetched
+from somart import App
 from tests.compiler.prove.soundness_trial import RandomRun
+from tests.runtime.rules.read_counts import rows_read
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.runtime.schema.schema_programs import changed, compiled
 from tests.support.soak_cases import soak_count
@@ -137,22 +136,6 @@ SPELLINGS = {
         "RULE", 'rule "r" [enforced] !orders.has(_id) || customers.has(orders[_id].customer)'
     ),
 }
-
-
-async def rows_read(app, slot, operation, *args):
-    """Return the rows that a write and its check read, and whether it is accepted."""
-
-    async def body():
-        transaction, bound = CURRENT.get(), getattr(app.Shop, slot)
-        await fetched(getattr(getattr(bound, "local", bound), operation), *args)
-        try:
-            await app.rules.check(transaction)
-        except SomaError:
-            transaction.restart()
-            return transaction.rows_read, False
-        return transaction.rows_read, True
-
-    return await transact(app, app.Shop, body)
 
 
 @pytest.mark.slow

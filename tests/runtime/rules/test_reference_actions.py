@@ -8,7 +8,7 @@ from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, SomaError
 from somart.core.context.call_context import SYSTEM, Identity
-from tests.runtime.rules.test_foreign_keys import rows_read
+from tests.runtime.rules.read_counts import rows_read
 from tests.runtime.schema.schema_programs import compiled
 
 PRESS = """cell type User { email: String?, age: Int }

@@ -18,7 +18,10 @@ from somart.core.base.editions import LATEST
 from somart.core.values import Lambda
 from somart.http_client.response_body import BodyTooLarge
 from somart.http_client.stream_parsers import EventParser, LineParser
-from tests.runtime.std.test_http_in_jobs import attempt_of, no_proxy, provider, serving  # noqa: F401
+from tests.runtime.std.http_provider import attempt_of, no_proxy, provider, serving
+
+__all__ = ["no_proxy"]  # fixtures
+
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\n"
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from somart.sim.failure_minimizer import Minimiser, ddmin, format_only_option, with_only
 from somart.sim.machine import ProcessContext
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
-from tests.system.simulation.test_simulator import NoResend, run
 from tests.system.simulation.toy_replication import Registers
+from tests.system.simulation.toy_runs import NoResend, run
 
 
 @settings(max_examples=50, deadline=None)

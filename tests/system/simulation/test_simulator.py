@@ -9,23 +9,9 @@ import sys
 import pytest
 
 from somart.core.protocols.conflict_resolution import LwwRegister
-from somart.sim.fault_schedule import KINDS
-from somart.sim.machine import ProcessContext
-from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
 from tests.support.paths import ROOT
-from tests.system.simulation.toy_replication import Registers, Toy
-
-HARSH = tuple(sorted(set(KINDS) - {"wipe", "fulldisk", "join", "depart", "expel"}))
-
-
-def run(toy: type[Toy] = Toy, **settings: object) -> SimulationResult:
-    chosen = SimulationSettings(**{"nodes": 3, "minutes": 5, "faults": HARSH, **settings})  # type: ignore[arg-type]
-    names = tuple(f"n{number + 1}" for number in range(chosen.nodes))
-
-    def make(birth: ProcessContext) -> Toy:
-        return toy(birth, names)
-
-    return simulate(chosen, make, Registers())
+from tests.system.simulation.toy_replication import Toy
+from tests.system.simulation.toy_runs import HARSH, NoResend, run
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -34,23 +20,6 @@ def test_correct_replication_passes(seed: int) -> None:
     assert outcome.passed, "\n".join(map(str, outcome.failures))
     assert outcome.calls["ok"] > 100
     assert outcome.messages > 300
-
-
-class NoResend(Toy):
-    """Forgets what it has sent once."""
-
-    def _send(self, peer: str, key: str) -> None:
-        super()._send(peer, key)
-        if peer in self.links:
-            del self.outbox[peer][key]
-
-    def link_up(self, peer: str, dialled: str = "") -> None:
-        self.links.add(peer)
-        for key in list(self.outbox[peer]):
-            self._send(peer, key)
-
-    def due(self) -> int | None:
-        return None
 
 
 class LastArrival(Toy):
@@ -94,7 +63,7 @@ def test_equal_seeds_give_equal_runs() -> None:
 
 
 SCRIPT = """
-from tests.system.simulation.test_simulator import run
+from tests.system.simulation.toy_runs import run
 print([run(seed=seed, nodes=5).digest() for seed in range(2)])
 """
 

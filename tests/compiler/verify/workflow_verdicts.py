@@ -1,0 +1,33 @@
+"""The verdict on whether a workflow terminates."""
+
+import pytest
+
+from somac.check import check
+from somac.frontend.diagnostics import Severity
+from somac.load import load_text
+from somac.reports import liveness_verdicts
+from somac.verify import verify
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
+from tests.compiler.verify.verify_programs import manifest_of
+
+
+def program_of(source):
+    loaded = load_text(source, "shop.cell", edition=LATEST)
+    assert loaded.program, loaded.diagnostics
+    diagnostics = check(loaded.program, manifest_of(""))
+    assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
+    return loaded.program
+
+
+@pytest.fixture
+def termination(monkeypatch):
+    """Return the prover's verdict, without a search for a counterexample."""
+    monkeypatch.setattr(liveness_verdicts._Judge, "_search", lambda *_, **__: None)
+
+    def verdict(source, toml=""):
+        program, manifest = program_of(source), manifest_of(toml)
+        report = verify([program], manifest, delivers)
+        return liveness_verdicts.with_liveness(report, program, manifest).verdicts[-1]
+
+    return verdict

@@ -1,0 +1,58 @@
+"""Turns the examples of the language and of the builtins into programs, and runs them."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+
+from somac.frontend.catalogue.builtins import BUILTINS
+from somac.reference.entries import BuiltinDoc
+from somac.reference.page import ROWS, SETTING
+from tests.project.docs.pages import MANIFEST
+from tests.support import forked
+
+EXAMPLE = re.compile(r"```soma\n((?:(?!```).)*)```\n```output\n(.*?)```", re.S)
+
+
+def complete_program(text: str) -> str:
+    """Return a block as a complete program, wrapping it in a handler `run` if necessary."""
+    if re.search(r"^cell ", text, re.M):
+        return text
+    return f"cell Page {{ on run() {{\n{text}\n}} }}\n"
+
+
+def check_example(text: str, expected: str, tmp_path: Path) -> None:
+    """Run an example of the manual, and compare what it prints."""
+    (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
+    (tmp_path / "page.cell").write_text(complete_program(text), encoding="utf-8")
+    done = forked.run(
+        [sys.executable, "-m", "somac", "run", "page.cell"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    printed = done.stdout
+    if not text.startswith("cell") and printed.endswith("null\n") and "null\n" not in expected[-5:]:
+        printed = printed[: -len("null\n")]  # a body that ends in print yields ()
+    assert (done.stderr, printed) == ("", expected)
+
+
+MARK = "--- "
+
+
+def builtins_program(examples: list[BuiltinDoc]) -> str:
+    """Return a program with a handler for each example, and one that prints all the results."""
+    handlers, shows = [], []
+    for number, entry in enumerate(examples):
+        native = entry.name not in BUILTINS
+        rows = "" if native or "rows" not in entry.example else ROWS
+        mark = " [native]" if native else ""
+        handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")
+        value = (
+            f"let v{number} = example{number}() if v{number} != () {{ print(to_json(v{number})) }}"
+        )
+        shows.append(f'{value} print("{MARK}{entry.name}")')
+    return "\n".join([SETTING, *handlers, "on run() {", *shows, "}", "}"])

@@ -1,0 +1,32 @@
+"""What `soma verify` finds in a program with policies."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from somac.check import check
+from somac.cli.pipeline.compile_pipeline import read
+from somac.explore import SearchBudget
+from somac.frontend.diagnostics import Severity
+from somac.frontend.program import Program
+from somac.manifest import Manifest
+from somac.reports.policy_verdicts import policy_verdicts
+
+BUDGET = SearchBudget(0.15)
+
+
+def loaded(path: Path) -> tuple[Program, Manifest]:
+    unit = read(str(path))
+    assert unit is not None
+    found = check(unit.program, unit.manifest)
+    assert not [one.message for one in found if one.severity is Severity.ERROR]
+    return unit.program, unit.manifest
+
+
+def findings(path: Path, budget: SearchBudget = BUDGET) -> list[str]:
+    """Return the sentences of all that does not pass, and check that no proof is contradicted."""
+    results, warnings, _ = policy_verdicts(*loaded(path), budget)
+    violated = (proof for x, proof in results if x.status == "fail" and "is hidden" in x.sentence)
+    assert not any(proof.proved for proof in violated)
+    reported = (*(found for found, _ in results), *warnings)
+    return [f"{found.status}: {found.sentence}" for found in reported if found.status != "pass"]
