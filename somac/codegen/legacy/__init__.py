@@ -1,1 +1,4 @@
-"""The analyses that only programs of older editions need."""
+"""The analyses that only programs of older editions need.
+
+Read `hidden_keys` first.
+"""

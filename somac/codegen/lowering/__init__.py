@@ -4,7 +4,8 @@ Lowering an expression writes the statements that must run before it and returns
 type inference has proven the operands' types, the result uses Python's own operators; elsewhere it
 calls the runtime's `ops`. A statement's value is computed only where it is used.
 
-`routine.py` selects the module for each construct, whose functions take a `state.Lowering`.
+Read `routine` first, then `state`. The former selects the module for each construct, whose
+functions take a `state.Lowering`.
 """
 
 from .context import ModuleContext

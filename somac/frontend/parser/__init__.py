@@ -2,6 +2,8 @@
 
 Items (cells and protocols) are parsed one at a time. This bounds the packrat cache by the size of
 the largest cell, and keeps an error in one cell from affecting the others.
+
+Read `grammar` first, then `packrat` and `ast_builder`.
 """
 
 from __future__ import annotations

@@ -1,1 +1,4 @@
-"""Authentication primitives, independent of HTTP: passwords, API keys, sessions and signatures."""
+"""Authentication primitives, independent of HTTP: passwords, API keys, sessions and signatures.
+
+Read `credentials` first, then `sessions` and `api_keys`.
+"""

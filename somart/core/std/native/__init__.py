@@ -3,6 +3,8 @@
 In the native variants, bit functions take integers of any size, division truncates, lengths count
 bytes, Floats print without `.0`, and an unreadable file gives an empty string. `as_int`, `as_float`
 and `as_bool` convert a value to the type of a variable or result.
+
+Read `arguments` first, then `numeric` and `collections`.
 """
 
 from __future__ import annotations

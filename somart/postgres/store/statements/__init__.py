@@ -1,1 +1,4 @@
-"""Reads all that a read-only handler needs in one prepared statement (design/postgres.md)."""
+"""Reads all that a read-only handler needs in one prepared statement (design/postgres.md).
+
+Read `handlers` first, then `builder`, `sender` and `reader`.
+"""
