@@ -14,11 +14,9 @@ import pytest
 import trio
 
 from somac.cli.commands import invoke
-from somac.codegen import generate, load_in_memory
 from somac.frontend.catalogue.builtins import Effect
 from somac.frontend.editions import edition_of
 from somac.load import load
-from somac.manifest import Manifest
 from somac.resolve.code.effects import effects_of
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
@@ -26,6 +24,7 @@ from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from tests.released.recordings import PROGRAMS, VERSIONS, succeeds
 from tests.support.paths import TESTS
+from tests.support.programs import compile_program
 from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
@@ -78,7 +77,7 @@ def trace(main: Path, data: Path, monkeypatch: pytest.MonkeyPatch) -> list[objec
         if effects.summary(body) in COMPARABLE
         if all(param.type.name in ARGUMENTS for param in body.handler.params)
     ]
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     found: list[object] = []
     sealed = {  # each write has a random nonce
         f"{cell.name}.{slot.name}"

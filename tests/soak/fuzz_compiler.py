@@ -128,7 +128,7 @@ def mutate(text: str, rng: random.Random, donor: str) -> str:
             return text[:end] + " " + text[start:end] + text[end:]
 
 
-def compile_program(program: Program) -> ProgramSpec | None:
+def compile_if_accepted(program: Program) -> ProgramSpec | None:
     """Checks and generates; None if `soma run` would reject the program."""
     begin = time.process_time()
     has_errors = any(one.severity is Severity.ERROR for one in check(program, Manifest()))
@@ -206,7 +206,7 @@ def attempt(text: str, rng: random.Random, tally: Tally, edition: str | None = L
     loaded = load_text(text, "fuzz.cell", edition=edition)
     if loaded.program is None:
         return
-    spec = compile_program(loaded.program)
+    spec = compile_if_accepted(loaded.program)
     if spec is None:
         return
     tally.compiled += 1

@@ -21,7 +21,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from somac.cli import run_command
 from tests.backends.cluster.index_probe import (
     SMALL_CACHE,
     fill_probes,
@@ -32,6 +31,7 @@ from tests.backends.cluster.index_probe import (
 from tests.compiler.cli.servers import Server, python_module
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
+from tests.support.programs import build_package
 
 CLIENTS = 8
 ENOUGH = 40  # acknowledgements before a kill: the load is on
@@ -89,7 +89,7 @@ Audit = Callable[[Server], dict[str, str]]
 
 def build(source: Path, folder: Path) -> list[str]:
     """Builds a program into `folder/dist`; the command that serves it."""
-    assert run_command(["build", str(source), "-o", str(folder / "dist")]) == 0
+    build_package(source, folder / "dist")
     return python_module(f"dist.{source.stem}")
 
 

@@ -12,7 +12,6 @@ import sys
 import time
 from contextlib import suppress
 
-from somac.codegen import generate, load_in_memory
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.model.actions import ActionGenerator
 from somac.explore.model.input_values import ValueGenerator, hints_of
@@ -21,6 +20,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_program
 
 DEPTH = 3
 STATES_MAX = 60
@@ -166,7 +166,7 @@ def disagreement(seed: int) -> str | None:
     place.world.load_state(frozenset())
     actions = ActionGenerator(place.world, program, values).all(frozenset())
     calls = [(action.event.handler, action.event.args) for action in actions]
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     runs = Runs(spec, calls, values.ids).all()
     if runs is None:
         return None

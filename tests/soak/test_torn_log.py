@@ -10,11 +10,9 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from tests.soak.kill_campaign import PROGRAMS, audit_ledger
+from tests.support.programs import compile_file
 
 Damage = Callable[[bytes, random.Random], bytes]
 
@@ -46,9 +44,7 @@ def zero(log: bytes, rng: random.Random) -> bytes:
 
 @pytest.fixture(scope="module")
 def ledger() -> ProgramSpec:
-    loaded = load(PROGRAMS["ledger"][0])
-    assert loaded.program is not None
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_file(PROGRAMS["ledger"][0])
 
 
 @pytest.fixture(scope="module")

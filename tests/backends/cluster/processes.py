@@ -24,8 +24,8 @@ from somac.cli import run_command
 from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
 from somart.core.base.editions import LATEST
 from tests.support import forked
-from tests.support.manifests import with_edition
 from tests.support.ports import free_port
+from tests.support.programs import with_edition
 
 WAIT_SECONDS = 60.0
 """Bounds what never comes: on a busy machine all takes its time."""

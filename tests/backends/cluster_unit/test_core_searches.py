@@ -6,13 +6,9 @@ from random import Random
 import pytest
 from msgspec import structs
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import SomaError
 from somart.cluster.eventual.shard_search import ShardQuery
 from somart.cluster.replication import remote_reads
-from somart.core.base.editions import LATEST
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.messages import Search, Values, ValuesReply
@@ -20,6 +16,7 @@ from somart.core.storage.index_ranges import IndexUnusable, is_sortable, select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.value_codec import decode
 from tests.backends.cluster_unit.core_network import cluster
+from tests.support.programs import compile_text
 
 ORDERS = "Shop.orders"
 TEXT = """
@@ -36,10 +33,7 @@ BY_CUSTOMER, BY_BOTH, BY_TIME = INDEXES
 
 @cache
 def shop(consistency):
-    program = load_text(
-        TEXT.replace("CONSISTENCY", consistency), "shop.cell", edition=LATEST
-    ).program
-    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+    return compile_text(TEXT.replace("CONSISTENCY", consistency), path="shop.cell")
 
 
 def stocked(rows, size=3, seed=1, consistency="eventual", **config):

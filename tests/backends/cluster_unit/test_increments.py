@@ -8,15 +8,13 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.cluster.engine import ClusterEngine
 from somart.core.model.slot_properties import PLAIN
 from tests.backends.cluster_unit.cluster_cells import ManualClock
 from tests.support.engine_shells import Bystander
 from tests.support.paths import TESTS
+from tests.support.programs import compile_file
 
 SOURCE = TESTS / "compiler" / "codegen" / "golden" / "tally.cell"
 CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (
@@ -43,9 +41,7 @@ CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (
 def compiled(text: str, folder: Path) -> ProgramSpec:
     path = folder / "tally.cell"
     path.write_text(text, "utf-8")
-    loaded = load(path)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_file(path)
 
 
 @pytest.fixture

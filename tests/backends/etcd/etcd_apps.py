@@ -14,9 +14,6 @@ from typing import Any
 
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, Cell, ProgramSpec
 from somart.cell_tests.runner import _TestRunner
 from somart.cluster.engine import ClusterEngine
@@ -25,6 +22,7 @@ from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.engine import EtcdBackend
 from somart.etcd.transaction_order import EtcdTimeouts
 from tests.support.engine_shells import Bystander
+from tests.support.programs import compile_text
 
 _prefixes = itertools.count(1)
 
@@ -74,9 +72,7 @@ cell Bank {
 
 def program(path: Path, edition: str | None = LATEST) -> ProgramSpec:
     """A compiled program, in memory."""
-    loaded = load_text(path.read_text(encoding="utf-8"), path.name, edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(path.read_text(encoding="utf-8"), path=path.name, edition=edition)
 
 
 def bank(folder: Path) -> ProgramSpec:

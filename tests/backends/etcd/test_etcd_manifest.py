@@ -6,11 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
 from somac.manifest import parse_manifest
 from somart.core.model.program_spec import EtcdSpec, ManifestSpec
 from somart.core.node.options import make_parser, options_of
+from tests.support.programs import compile_text
 
 WHOLE = """
 [cluster]
@@ -26,9 +25,7 @@ etcd_key = "k.pem"
 def test_a_generated_program_has_its_etcd_settings() -> None:
     manifest, found = parse_manifest('[package]\nname = "x"\n' + WHOLE, Path("soma.toml"), "x")
     assert found == ()
-    loaded = load_text("cell A { on f() { 1 } }", "a.cell")
-    assert loaded.program is not None
-    spec = load_in_memory(generate(loaded.program, manifest, runtime="somart"))
+    spec = compile_text("cell A { on f() { 1 } }", path="a.cell", edition=None, manifest=manifest)
     expected = EtcdSpec(("https://a:1", "https://b:2"), "/p/", "ca.pem", "c.pem", "k.pem")
     assert spec.manifest.etcd == expected
     parser = make_parser("x")

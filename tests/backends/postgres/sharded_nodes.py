@@ -9,14 +9,12 @@ from random import Random
 import psycopg
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.database_node import DatabaseSettings, store_of
 from somart.postgres.sharded.resharding import Resharding
+from tests.support.programs import compile_text
 
 BANK = """
 cell type User { email: String }
@@ -68,9 +66,7 @@ cell Bank {
 
 @cache
 def compiled(source=BANK, edition=LATEST):
-    loaded = load_text(source, "bank.cell", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(source, path="bank.cell", edition=edition)
 
 
 class Node:

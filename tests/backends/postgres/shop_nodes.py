@@ -8,13 +8,13 @@ from functools import cache
 import psycopg
 import trio
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App
 from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.store import PostgresStore
+from tests.support.programs import compile_program
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 
@@ -24,7 +24,7 @@ def compiled(body, name="shop", edition=LATEST, types=""):
     loaded = load_text(f"{types}cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     manifest = Manifest(package=PackageSection(name=name))
-    return load_in_memory(generate(loaded.program, manifest, runtime="somart"))
+    return compile_program(loaded.program, manifest)
 
 
 class Node:

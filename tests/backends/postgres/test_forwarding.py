@@ -14,11 +14,7 @@ from time import monotonic
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.bus.channel import Channel, LinkError, dial
 from somart.core.executor.call_queue import Permit
 from somart.core.http.messages.message import Request
@@ -38,6 +34,7 @@ from somart.postgres.peers.incoming import ForwardedRequest
 from somart.postgres.store.receipts import Receipts
 from tests.backends.etcd.etcd_apps import until
 from tests.support.postgres import PostgresServer, needs_postgres
+from tests.support.programs import compile_text
 
 pytestmark = [pytest.mark.slow, needs_postgres]
 
@@ -75,11 +72,7 @@ SOURCE = """cell App {
 
 @cache
 def program(sharded=False):
-    loaded = load_text(
-        SOURCE.replace("SHARD", "shard: shops," if sharded else ""), "app.cell", edition=LATEST
-    )
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SOURCE.replace("SHARD", "shard: shops," if sharded else ""))
 
 
 @pytest.fixture(scope="module")

@@ -14,6 +14,7 @@ from somac.cli.run_commands import serve_reload
 from tests.backends.postgres.node_processes import STOREFRONT, NodeProcess
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, PostgresServer, url_of, wait_until
+from tests.support.programs import build_package
 
 pytestmark = pytest.mark.slow
 
@@ -102,7 +103,7 @@ def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
 
 def test_a_built_package_serves_and_shares_its_data_with_python_and_asgi(tmp_path, database_url):
     dist = tmp_path / "a"
-    assert run_command(["build", str(STOREFRONT), "-o", str(dist)]) == 0
+    build_package(STOREFRONT, dist)
     project = tomllib.loads((dist / "pyproject.toml").read_text())["project"]
     assert "psycopg" in project["optional-dependencies"]["postgres"][0]
     assert "psycopg" not in "".join(project["dependencies"])

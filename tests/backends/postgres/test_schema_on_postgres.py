@@ -5,11 +5,10 @@ from dataclasses import replace
 import psycopg
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart import SomaError
 from somart.embedded import open_app
+from tests.support.programs import compile_program
 
 OLD = """
 cell type User { bio: String }
@@ -31,7 +30,7 @@ DECLARED = (
 
 def opened(text, url):
     program = replace(load_text(text).program, edition="2027", analyses={})
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     return open_app(spec, None, database=url)
 
 

@@ -15,6 +15,7 @@ from somart.postgres.database_checks import per_process_warnings
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import compiled
 from tests.support.postgres import database_name, wait_until
+from tests.support.programs import build_package
 
 SHOP = """
 cell type Order { item: String }
@@ -75,7 +76,7 @@ def test_a_program_without_scale_is_one_service(tmp_path, shard_urls, monkeypatc
     program, (url, restored, _) = project(tmp_path, SHOP), shard_urls
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "dist"))
-    assert run_command(["build", "app.cell", "-o", "dist", "--package", "shop"]) == 0
+    build_package("app.cell", "dist", "--package", "shop")
     with (
         NodeProcess(tmp_path, "a", url, program=program) as a,
         NodeProcess(tmp_path, "b", url, "--workers", "2", command=["-m", "shop"]) as b,

@@ -10,9 +10,6 @@ import psycopg
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.values import Variant
@@ -21,6 +18,7 @@ from somart.core.values.slot_keys import ESCAPE
 from somart.postgres.store.sql_views import view_definitions, views
 from somart.postgres.store.store import PostgresStore
 from tests.support.postgres import PASSWORD, USER, database_name, url_of, wait_until
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }
@@ -58,9 +56,7 @@ ORDER = {"id": "o1", "total": 2**70, "rate": 0.1, "paid": None, "key": b"\0\xff"
 
 
 def compiled(source, edition=None):
-    loaded = load_text(source, "shop.cell", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(source, path="shop.cell", edition=edition)
 
 
 @pytest.fixture

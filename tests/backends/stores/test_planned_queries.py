@@ -7,8 +7,6 @@ from random import Random
 import pytest
 
 from somac.check.storage.query_costs import cost_verdicts
-from somac.codegen import generate, load_in_memory
-from somac.manifest import Manifest
 from somac.reports.query_plans import plans
 from somart.core.base import limits
 from somart.core.model.plan_text import shape_text
@@ -18,6 +16,7 @@ from somart.core.txn.slots.slot_queries import SlotQueries
 from somart.core.txn.transaction import CURRENT, Transaction
 from tests.backends.stores.engine_hosts import BACKENDS, host_of, run, standalone
 from tests.backends.stores.query_programs import call, loaded
+from tests.support.programs import compile_program
 from tests.system.simulation.random_pipelines import (
     ENDS,
     FORMS,
@@ -70,7 +69,7 @@ def compare_with_naive(host, rng, dialect, scale, count, has_indexes=True):
                 writes = [(rng.randrange(45), rng.randrange(10**6)) for _ in range(written)]
                 await app.run(cell, True, partial(compare, cell, at, args, writes))
 
-    run(host, load_in_memory(generate(program, Manifest(), runtime="somart")), test, seconds=120)
+    run(host, compile_program(program), test, seconds=120)
 
 
 @pytest.mark.parametrize("backend", BACKENDS)

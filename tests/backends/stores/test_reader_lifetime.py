@@ -4,12 +4,9 @@ import gc
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from somart.postgres.store.reads.reader import PostgresReader
 from tests.backends.stores.engine_hosts import on_postgres, run
+from tests.support.programs import compile_text
 
 SOURCE = """cell Shop {
     memory { rows: Map<String, Int> [persistent] }
@@ -30,9 +27,7 @@ def test_readers_do_not_accumulate(database_url):
             await calls("add", f"k{number}")
         assert readers() - before < 10
 
-    spec = load_in_memory(
-        generate(load_text(SOURCE, edition=LATEST).program, Manifest(), runtime="somart")
-    )
+    spec = compile_text(SOURCE)
     gc.disable()
     try:
         run(on_postgres(database_url, 1), spec, scenario)

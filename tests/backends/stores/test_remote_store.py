@@ -10,15 +10,12 @@ import pytest
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.operations.status.entity_view import describe_entity
 from somart.core.operations.status.node_overview import state_of
 from somart.core.txn.transaction import fetched
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.support.programs import compile_text
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 
@@ -57,9 +54,7 @@ SOURCE = """cell Bank {
 
 @cache
 def spec():
-    loaded = load_text(SOURCE, "bank.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SOURCE, path="bank.cell")
 
 
 def run(test, nodes=1, seed=1):

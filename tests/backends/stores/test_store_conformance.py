@@ -12,11 +12,7 @@ from random import Random
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.storage.cursor import Cursor, count, exists, groups
 from somart.core.storage.index_ranges import select
@@ -31,6 +27,7 @@ from tests.backends.stores.engine_hosts import (
     STRONG,
     host_of,
 )
+from tests.support.programs import compile_text
 
 pytestmark = pytest.mark.slow
 
@@ -50,9 +47,7 @@ BY_GROUP, HIGHEST, BY_TAG = INDEXES
 
 @cache
 def compiled(scale):
-    loaded = load_text(SOURCE.replace("SCALE", scale), "shop.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SOURCE.replace("SCALE", scale), path="shop.cell")
 
 
 class Node:

@@ -6,8 +6,6 @@ from random import Random
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.storage import index_expressions
 from somart.core.storage.indexes import Index, index_of
@@ -15,6 +13,7 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from tests.backends.stores.engine_hosts import BACKENDS, host_of, run
 from tests.backends.stores.query_programs import call, loaded
+from tests.support.programs import compile_program
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +66,7 @@ def source(scale="", properties="", reports=REPORTS):
 
 @cache
 def compiled(text):
-    return load_in_memory(generate(loaded(text, "2028"), Manifest(), runtime="somart"))
+    return compile_program(loaded(text, "2028"))
 
 
 def spec_for(backend, *args):

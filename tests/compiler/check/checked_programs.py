@@ -1,13 +1,12 @@
 """Helpers that check, compile and run a program for the checker's tests."""
 
 from somac.check import check
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
+from tests.support.programs import compile_text
 
 
 def findings(text, edition=LATEST):
@@ -22,13 +21,6 @@ def errors(text, edition=LATEST):
     return [d.code for d in findings(text, edition=edition) if d.code.startswith("E")]
 
 
-def compiled(text, edition=LATEST):
-    """Compile and load a program."""
-    return load_in_memory(
-        generate(load_text(text, edition=edition).program, Manifest(), runtime="somart")
-    )
-
-
 def app_of(text, edition=LATEST):
     """Return an app for the program, with empty memory."""
-    return App(compiled(text, edition=edition), StandaloneEngine(None))
+    return App(compile_text(text, edition=edition), StandaloneEngine(None))

@@ -12,7 +12,8 @@ from somac.formatter import format_text
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.schema.scale_changes import scale_changes
-from tests.compiler.check.checked_programs import compiled, errors, findings
+from tests.compiler.check.checked_programs import errors, findings
+from tests.support.programs import compile_text
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 ORDERS = "memory { orders: Map<Int, Int> [persistent] } on buy(n: Int) { orders.set(n, n) }"
@@ -32,7 +33,7 @@ UNSHARED = {
 
 
 def scales(text):
-    return {cell.soma_path: cell.soma_scale for cell in compiled(text).all_cells}
+    return {cell.soma_path: cell.soma_scale for cell in compile_text(text).all_cells}
 
 
 def unshared(text, **options):
@@ -62,7 +63,7 @@ def test_cells_without_their_own_section_inherit():
 
 def test_moving_the_section_to_the_top_keeps_the_stored_schema():
     moved = f"{SCALE} cell Shop {{ {ORDERS} }}"
-    assert schema_of(compiled(moved)) == schema_of(compiled(SHOP))
+    assert schema_of(compile_text(moved)) == schema_of(compile_text(SHOP))
 
 
 def test_each_cell_shards_its_own_slots():
@@ -96,7 +97,7 @@ def test_migrate_reports_only_the_cells_with_rows_to_merge():
     cells = f"cell Plain {{ on f() {{ 1 }} }} cell Other {{ {ROWS} }}"
     own = f"cell Own {{ {LOCAL_ROWS.replace('rows', 'own')} {SCALE} }}"
     old, new = SHOP + cells + own, SCALE + SHOP + cells + own.replace(", local", "")
-    changes = scale_changes(schema_of(compiled(old)), schema_of(compiled(new)))
+    changes = scale_changes(schema_of(compile_text(old)), schema_of(compile_text(new)))
     assert [change.text.partition(":")[0] for change in changes] == [
         "'Other' is now scaled",
         "slot 'own' of 'Own' is now shared",
@@ -138,7 +139,7 @@ def test_an_interior_cell_does_not_follow_the_section_of_its_parent():
 
 
 def test_a_local_cell_is_not_shared_on_postgresql():
-    (cell,) = compiled('cell Cache [local, public] { every 1s { print("tick") } }').all_cells
+    (cell,) = compile_text('cell Cache [local, public] { every 1s { print("tick") } }').all_cells
     assert database_scale(cell) is None
 
 

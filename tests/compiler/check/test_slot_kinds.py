@@ -3,11 +3,11 @@
 import pytest
 
 from somac.check import check
-from somac.codegen import generate, load_in_memory
 from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
+from tests.support.programs import compile_program
 
 LIST, MAP = "List<Int>", "Map<Int, Int>"
 FILL = {LIST: "s.append(5)  s.append(7)", MAP: "s.set(0, 5)  s.set(1, 7)"}
@@ -26,9 +26,7 @@ def outcome(source):
     """Return the handler's result and the warnings about kinds of slots."""
     program = load_text(source, "app.cell", edition="2028").program
     warnings = [warning for warning in check(program, Manifest()) if warning.code == "A451"]
-    with App(
-        load_in_memory(generate(program, Manifest(), runtime="somart")), StandaloneEngine()
-    ) as app:
+    with App(compile_program(program), StandaloneEngine()) as app:
         return app.call("A", "f"), warnings
 
 

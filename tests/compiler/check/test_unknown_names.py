@@ -6,7 +6,8 @@ import pytest
 
 from somart.cell_tests.runner import run_tests
 from somart.core.errors import SomaError
-from tests.compiler.check.checked_programs import app_of, compiled, errors
+from tests.compiler.check.checked_programs import app_of, errors
+from tests.support.programs import compile_text
 
 IN_A_HANDLER = {
     "require": "require adminn else forbidden",
@@ -119,7 +120,7 @@ def test_errors_in_a_test_cell_are_reported(rule):
     text = f"cell A {{ on f() {{ 1 }} }} cell test T {{ rules {{ {rule} }} }}"
     assert errors(text) in (["E201"], ["E202"])
     out = StringIO()
-    assert run_tests(compiled(text), out, out).failed == 1
+    assert run_tests(compile_text(text), out, out).failed == 1
     assert "undefined" in out.getvalue()
 
 

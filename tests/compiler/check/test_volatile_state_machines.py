@@ -3,15 +3,13 @@
 import pytest
 
 from somac.check.state_machines.volatile_state_machines import volatile_machines
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.txn.machines.entity_state_machine import volatile_machines as forgotten_at_run_time
 from tests.compiler.check.checked_programs import findings
+from tests.support.programs import compile_program
 
 MACHINE = "state m { initial: a a -> b }"
 
@@ -29,9 +27,7 @@ MACHINE = "state m { initial: a a -> b }"
 def test_states_persist_if_any_slot_does(memory, forgotten):
     program = load_text(f"cell A {{ {memory} {MACHINE} }}", edition=LATEST).program
     assert [machine.name for _, machine in volatile_machines(program)] == forgotten
-    with App(
-        load_in_memory(generate(program, Manifest(), runtime="somart")), StandaloneEngine(None)
-    ) as app:
+    with App(compile_program(program), StandaloneEngine(None)) as app:
         assert app.persistent == (not forgotten)
         assert list(forgotten_at_run_time(app)) == forgotten
 

@@ -12,7 +12,7 @@ import pytest
 
 from somart.core.base.editions import LATEST
 from tests.support import forked
-from tests.support.manifests import with_edition
+from tests.support.programs import with_edition
 
 Soma = Callable[..., "Done"]
 

@@ -4,48 +4,20 @@ from __future__ import annotations
 
 import json
 import re
-import struct
 import subprocess
 import sys
 import threading
 import urllib.error
 import urllib.request
-from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
 from tests.support import forked
-from tests.support.paths import ROOT
 from tests.support.postgres import wait_until
+from tests.support.programs import share_bytecode
 
-RUNTIME = ROOT / "somart"
 START_SECONDS = 60
 LISTENING = re.compile(r"listening on (http://[^\s/]+)")
-
-
-def share_bytecode(folder: Path) -> None:
-    """Give the vendored runtimes in a folder the bytecode of their originals.
-
-    Otherwise each built package spends most of its first start compiling the same modules.
-    """
-    for runtime in (*folder.glob("*/_somart"), *folder.glob("dist/*/_somart")):
-        for copy in runtime.rglob("*.py"):
-            original = RUNTIME / copy.relative_to(runtime)
-            cached, target = (Path(cache_from_source(str(path))) for path in (original, copy))
-            if target.exists() or not cached.exists():
-                continue
-            bytecode = cached.read_bytes()
-            # A copy may have a trailing comment for mypy; a placeholder is a different module.
-            if bytecode[8:16] == _stamp(original) and copy.read_bytes().startswith(
-                original.read_bytes()
-            ):
-                target.parent.mkdir(exist_ok=True)
-                target.write_bytes(bytecode[:8] + _stamp(copy) + bytecode[16:])
-
-
-def _stamp(source: Path) -> bytes:
-    """Return the modification time and size that a `.pyc` header records for its source."""
-    return struct.pack("<II", int(source.stat().st_mtime), source.stat().st_size)
 
 
 class Server:

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import run_command
 from somart.core.base.build_certificate import digest, mismatch, seal, seal_certificate
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.programs import build_package
 
 WAY_OUT = "run `soma build` again, or start with --unverified"
 SOURCE = 'cell A { memory { kept: Map [persistent] } on f() { "fine" } }'
@@ -25,7 +25,7 @@ def pristine(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "app.cell").write_text(SOURCE, "utf-8")
     (folder / "static").mkdir()
     (folder / "static" / "page.html").write_text("<p>", "utf-8")
-    assert run_command(["build", str(folder / "app.cell"), "-o", str(folder / "dist")]) == 0
+    build_package(folder / "app.cell", folder / "dist")
     return folder / "dist"
 
 

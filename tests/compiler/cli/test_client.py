@@ -16,6 +16,7 @@ import trio
 from somac.cli import run_command
 from somart.core.http.auth.api_keys import add_to_file, new_key
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.programs import imported_package
 
 SHOP = """
 cell type Line { sku: String  count: Int }
@@ -63,13 +64,10 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ModuleTy
     (folder / "dist" / "api.keys").touch()
     (folder / "dist" / "github.secret").write_text("octo")
     server = Server(python_module(name), folder / "dist", folder / "data")
-    sys.path.insert(0, str(folder / "dist"))
     try:
-        from typed_shop import client  # type: ignore[import-not-found]
-
-        yield client, server
+        with imported_package(folder / "dist", f"{name}.client") as client:
+            yield client, server
     finally:
-        sys.path.remove(str(folder / "dist"))
         server.stop()
 
 

@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import run_command
 from somac.codegen.package import WRITTEN, PackageOptions, package_files
 from somac.codegen.runtime_vendoring import REQUIREMENTS
 from tests.compiler.cli.environments import installing, lowest, requirements
 from tests.compiler.cli.servers import Server
 from tests.support.paths import ROOT
+from tests.support.programs import build_package
 
 BASE = "{}.PROGRAM.cells[0].__mro__[-2]"  # the class Cell of a package's own runtime
 
@@ -46,7 +46,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def build(name: str, out: Path, *options: str) -> Path:
     source = str(ROOT / "examples" / name / "app.cell")
-    assert run_command(["build", source, "-o", str(out), *options]) == 0
+    build_package(source, out, *options)
     return out
 
 
@@ -114,7 +114,7 @@ def test_pip_installs_exactly_the_last_build(files_of, tmp_path: Path, capsys) -
     (tmp_path / "app.cell").write_text("cell A { on f() { 1 } }")
 
     def installed() -> set[str]:
-        assert run_command(["build", str(tmp_path / "app.cell"), "-o", str(dist)]) == 0
+        build_package(tmp_path / "app.cell", dist)
         (dist / "app" / "static" / "notes.txt~").write_text("left by an editor")
         return files_of(dist)
 

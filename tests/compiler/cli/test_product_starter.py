@@ -13,11 +13,12 @@ from contextlib import contextmanager
 import pytest
 
 from tests.compiler.cli.external_tools import command
-from tests.compiler.cli.servers import python_module, share_bytecode
+from tests.compiler.cli.servers import python_module
 from tests.support import forked
 from tests.support.browser import NEEDED, opened_browser
 from tests.support.ports import free_port
 from tests.support.postgres import wait_until
+from tests.support.programs import share_bytecode
 
 pytestmark = pytest.mark.slow
 

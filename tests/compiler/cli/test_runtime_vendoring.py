@@ -18,8 +18,9 @@ import pytest
 
 from somac.codegen.runtime_vendoring import BACKENDS, PARTS, REQUIREMENTS, vendor_runtime
 from somart.core import parts
-from tests.compiler.cli.servers import RUNTIME, Server, python_module, share_bytecode
+from tests.compiler.cli.servers import Server, python_module
 from tests.support.postgres import wait_until
+from tests.support.programs import RUNTIME, share_bytecode
 
 pytestmark = pytest.mark.slow
 

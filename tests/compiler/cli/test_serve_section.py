@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import run_command
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
 from somart.core.model.program_spec import ManifestSpec, ServeSpec
 from somart.core.node.options import make_parser, options_of
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.programs import build_package
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
 MANIFEST = """[package]
@@ -112,7 +112,7 @@ def test_serve_applies_the_manifest(project: Path, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_built_package_applies_the_manifest(project: Path, tmp_path: Path) -> None:
-    assert run_command(["build", str(project / "app.cell"), "-o", str(tmp_path / "dist")]) == 0
+    build_package(project / "app.cell", tmp_path / "dist")
     assert (tmp_path / "dist" / "app" / "static" / "hello.html").read_bytes() == b"hello"
     probe(python_module("dist.app"), tmp_path, tmp_path / "data")
 

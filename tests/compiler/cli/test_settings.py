@@ -6,8 +6,6 @@ from decimal import Decimal
 import pytest
 
 from somac.check import check
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.deploy import KINDS, deployment_spec, files_for, on_postgres
 from somac.docgen.program_page import program_page
 from somac.eval_compiler import Rejected, compile_code
@@ -19,6 +17,7 @@ from somart.core.errors import SomaError
 from somart.embedded import open_app
 from somart.testing import TestApp
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.programs import compile_text
 
 KEY = "sk_live/" + "0123456789" * 9
 SHOP = """\
@@ -55,8 +54,7 @@ def shop(cell):
 
 
 def spec_of(source, edition="2028"):
-    program = load_text(source, edition=edition).program
-    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+    return compile_text(source, edition=edition)
 
 
 def value_of(declared, expression="X", edition="2028", **options):

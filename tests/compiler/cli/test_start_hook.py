@@ -4,16 +4,13 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.executor.app import App
 from somart.core.node.lifespan import app_lifespan
 from somart.embedded import open_app
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.programs import compile_text
 
 PROGRAM = """
 cell Shop {
@@ -33,8 +30,7 @@ def write_project(cell, edition, hook):
 
 
 def spec_of(edition, hook):
-    program = load_text(PROGRAM % hook, edition=edition).program
-    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+    return compile_text(PROGRAM % hook, edition=edition)
 
 
 @pytest.mark.slow

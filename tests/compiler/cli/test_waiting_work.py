@@ -7,14 +7,12 @@ from functools import partial
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App
 from somart.core.operations.status.node_overview import state_of
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.postgres import wait_until
+from tests.support.programs import compile_text
 
 pytestmark = pytest.mark.slow
 
@@ -100,8 +98,7 @@ def test_due_jobs_are_told_from_later_ones_on_every_worker(tmp_path, database_ur
 
 
 def test_overdue_jobs_degrade_the_verdict(monkeypatch):
-    program = load_text(PROGRAM, "shop.cell", edition="2028").program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
     with App(spec, StandaloneEngine()) as app:
         app.call("Shop", "order", [1])
         assert state_of(app, {}, None)["verdict"]["word"] == "Healthy"

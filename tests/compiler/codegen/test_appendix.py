@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart import App, StandaloneEngine
+from tests.support.programs import compile_file
 
 LINES = [
     ("7 / 2, 6 / 2, -7 / 2, 7 % 3, -7 % 3, 7 % -3, 7.5 % 2", "3.5 3 -3.5 1 -1 1 1.5"),
@@ -60,9 +58,7 @@ def run(tmp_path: Path, source: str) -> None:
     """Compile a program in memory and call `run`."""
     path = tmp_path / "app.cell"
     path.write_text(source, encoding="utf-8")
-    loaded = load(path)
-    assert loaded.program is not None, loaded.diagnostics
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_file(path)
     with App(spec, StandaloneEngine(None)) as app:
         app.call(spec.live[0].soma_name, "run", [])
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine, std
+from tests.support.programs import compile_text
 
 PROGRAMS = {
     "a scale key twice": "cell A { memory { s: Map [persistent] } scale { replicas: 2 replicas: 3 }"
@@ -28,9 +26,7 @@ PROGRAMS = {
 
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_it_compiles_and_runs(name: str) -> None:
-    loaded = load_text(PROGRAMS[name], "app.cell")
-    assert loaded.program is not None, loaded.diagnostics
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text(PROGRAMS[name], edition=None)
     with App(spec, StandaloneEngine(None)) as app:
         assert app.call("A", "f", []) == 1
 
@@ -42,24 +38,19 @@ def test_an_oversized_range() -> None:
 
 def test_a_loop_over_a_range_builds_no_list() -> None:
     source = "cell A { on f(n: Int) { for i in range(0, n) { if i == 3 { return i } } } }"
-    spec = load_in_memory(
-        generate(load_text(source, "app.cell").program, Manifest(), runtime="somart")
-    )
+    spec = compile_text(source, edition=None)
     with App(spec, StandaloneEngine(None)) as app:
         assert app.call("A", "f", [2**63]) == 3
 
 
 def test_an_oversized_range_in_batches() -> None:
-    loaded = load_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }", "app.cell")
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }", edition=None)
     with App(spec, StandaloneEngine(None)) as app, pytest.raises(SomaError, match="more items"):
         app.call("A", "f", [2**63])
 
 
 def test_the_last_duplicate_scale_key_wins() -> None:
-    loaded = load_text(PROGRAMS["a scale key twice"], "app.cell")
-    assert loaded.program is not None
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text(PROGRAMS["a scale key twice"], edition=None)
     scale = spec.cells[0].soma_scale
     assert scale is not None
     assert scale.replicas == 3

@@ -6,11 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.jobs.timers import schedule_of
+from tests.support.programs import compile_file
 
 SOURCE = """
 cell property audited { rules { implies [kept] } }
@@ -43,9 +41,7 @@ cell Store {
 def spec(tmp_path: Path) -> ProgramSpec:
     path = tmp_path / "app.cell"
     path.write_text(SOURCE, encoding="utf-8")
-    loaded = load(path)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_file(path)
 
 
 def test_implied_properties_are_enforced(spec: ProgramSpec, tmp_path: Path) -> None:
@@ -99,9 +95,7 @@ cell Store {
 
 def test_a_custom_backend_determines_persistence(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(BACKENDS, encoding="utf-8")
-    loaded = load(tmp_path / "app.cell")
-    assert loaded.program is not None
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_file(tmp_path / "app.cell")
     with App(spec, StandaloneEngine(tmp_path / "data")) as app:
         kept = app.call("Store", "run", [])
     assert kept == ["sqlite", "memory", "sqlite", "memory", "memory"]

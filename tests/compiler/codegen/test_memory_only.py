@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import ProgramSpec
-from somart.core.base.editions import LATEST
+from tests.support.programs import compile_text
 
 HEAD = "cell Store { memory { items: Map<String, Int> [persistent] } scale { replicas: 3 }\n"
 BODIES = {
@@ -35,9 +32,7 @@ cell Ears { on told(n: Int) { n } on rung(n: Int) { sleep(n) } }
 
 
 def program(body: str) -> ProgramSpec:
-    loaded = load_text(f"{HEAD} on run() {{ {body} }}{REST}", "app.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(f"{HEAD} on run() {{ {body} }}{REST}")
 
 
 @pytest.mark.parametrize("body", BODIES)

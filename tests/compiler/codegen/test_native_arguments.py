@@ -7,10 +7,8 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
+from tests.support.programs import compile_file
 
 SOURCE = """
 cell Fast {
@@ -31,9 +29,7 @@ cell Fast {
 def app(tmp_path: Path) -> App:
     path = tmp_path / "app.cell"
     path.write_text(SOURCE, encoding="utf-8")
-    loaded = load(path)
-    assert loaded.program is not None, loaded.diagnostics
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_file(path)
     return App(spec, StandaloneEngine(None))
 
 

@@ -9,12 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
+from tests.support.programs import compile_text
 
 
 def quotient(a: int, b: int) -> int:
@@ -118,10 +115,8 @@ def outcome_in_soma(body: list[Twin], n: int) -> Any:
         f" for i in range(0, 3) {{ {lines} if abs(x) > 1000000 {{ x = x % 1000 }} }}"
         " return x * 1000003 + y + buf_get(b, 1) } }"
     )
-    loaded = load_text(text, "c.cell", edition=LATEST)
-    assert loaded.program is not None, (text, loaded.diagnostics)
     app = App(
-        load_in_memory(generate(loaded.program, Manifest(), runtime="somart")),
+        compile_text(text, path="c.cell"),
         StandaloneEngine(None),
     )
     try:

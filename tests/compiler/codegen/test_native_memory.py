@@ -7,13 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.codegen.cells import native_handlers
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App
-from somart.core.base.editions import LATEST
 from somart.core.std.native import forget_half, no_results
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell C {
@@ -47,9 +44,7 @@ cell C {
 def app(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[App]:
     if request.param:
         monkeypatch.setattr(native_handlers, "KNOWN_MOST", request.param)
-    loaded = load_text(SOURCE, "c.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    with App(load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))) as app:
+    with App(compile_text(SOURCE, path="c.cell")) as app:
         yield app
 
 

@@ -5,11 +5,9 @@ import sys
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.model.error_location import locate
+from tests.support.programs import compile_text
 
 PROGRAM = """cell A {
     memory { sizes: Map<String, Int> [persistent] }
@@ -87,8 +85,7 @@ for at in range({len(HANDLERS)}):
 
 
 def app_of(source):
-    program = load_text(source, edition="2028").program
-    return App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    return App(compile_text(source, edition="2028"))
 
 
 def failure_position(app, handler, *args):

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.placement import placements_of, strong_tables_of
 from somart.core.base.editions import LATEST
 from somart.core.txn.program import ProgramSpec
+from tests.support.programs import compile_text
 
 TEXT = """
 cell Desk {
@@ -21,9 +19,7 @@ cell Desk {
 
 
 def compiled(scale: str, edition: str | None = LATEST) -> ProgramSpec:
-    loaded = load_text(TEXT % scale, "desk.cell", edition=edition)
-    assert loaded.program is not None
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(TEXT % scale, path="desk.cell", edition=edition)
 
 
 @pytest.mark.parametrize("consistency", ["strong", "eventual", "causal"])

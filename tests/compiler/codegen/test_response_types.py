@@ -2,15 +2,12 @@
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_text
 
 
 def told(source, name="f", edition=LATEST):
-    program = load_text(source, edition=edition).program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(source, edition=edition)
     info = spec.cells[0].soma_handlers[name]
     return info.returns, info.responses
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
+from somac.codegen import generate
 from somac.data.export.declarations import slot_table, with_constraints
 from somac.eval_compiler import compile_code
 from somac.load import load, load_text
@@ -15,6 +15,7 @@ from somac.manifest import Manifest
 from somac.resolve.annotations.scale_settings import shards_of
 from somart.core.model.stored_types import parse_type
 from somart.core.schema.model import schema_of
+from tests.support.programs import compile_file
 
 pytestmark = pytest.mark.slow
 
@@ -245,9 +246,7 @@ def test_migrate_converts_only_the_named_slot(project):
 
 def test_an_export_declares_the_foreign_key_to_the_named_slot(project):
     project.write({"main": source(REFERRER)})
-    schema = schema_of(
-        load_in_memory(generate(load("main.cell").program, Manifest(), runtime="somart"))
-    )
+    schema = schema_of(compile_file("main.cell"))
     table = slot_table("App.by_key", parse_type("Map<Int, Int>"))
     (reference,) = with_constraints(table, schema, "App.by_key").references
     assert reference.target == "Shop.tags"
@@ -258,7 +257,7 @@ def test_eval_links_the_files_as_the_node_does(project):
     handler = "on first(tag: Tag) -> Tag { tags[1] ?? tag }"
     files = {f"lib/{name.lower()}": module % (name, handler) for name in ("Blog", "Shop")}
     project.write({**files, "main": "use lib"})
-    spec = load_in_memory(generate(load("main.cell").program, Manifest(), runtime="somart"))
+    spec = compile_file("main.cell")
     compiled = compile_code(
         {
             "code": 'first(Shop.tags[1] ?? shop.Tag { code: "a" })',

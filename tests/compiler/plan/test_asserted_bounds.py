@@ -3,13 +3,13 @@
 import pytest
 
 from somac.cli import run_command
-from somac.codegen import generate, load_in_memory
 from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.amounts import Amount
 from somart.core.errors import SomaError
 from somart.testing import TestApp
+from tests.support.programs import compile_program
 
 pytestmark = pytest.mark.slow
 
@@ -41,7 +41,7 @@ def program_of(text):
 
 
 def spec_of(text):
-    return load_in_memory(generate(program_of(text), Manifest(), runtime="somart"))
+    return compile_program(program_of(text))
 
 
 def failures(text):

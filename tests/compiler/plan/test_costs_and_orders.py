@@ -7,7 +7,6 @@ import pytest
 from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
 from somac.cli.source_commands.check import check_outcome
-from somac.codegen import generate, load_in_memory
 from somac.frontend.text_edits import apply_edits
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -19,6 +18,7 @@ from somac.verify.results.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine, std
 from somart.core.base import limits
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_program, load_program
 
 
 def program(handlers, edition=LATEST, properties=""):
@@ -33,13 +33,11 @@ cell type Row {{ id: Int [ge(0)], code: String, due: Int?, level: Level, paid: B
         s.set("{{id}}", {{ id, code, due, level, paid: id > 1, place }})
     }}
 }}"""
-    loaded = load_text(text, "app.cell", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(text, edition=edition)
 
 
 def started(*args, engine=None):
-    spec = load_in_memory(generate(program(*args), Manifest(), runtime="somart"))
+    spec = compile_program(program(*args))
     app = App(spec, engine or StandaloneEngine())
     for number, code in enumerate(["9", "10", "00123", "2"]):
         app.call("A", "put", (number, code))

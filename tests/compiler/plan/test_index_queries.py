@@ -11,6 +11,7 @@ from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text
 from somart.core.base.editions import LATEST
+from tests.support.programs import load_program
 
 
 def program(handler: str, edition: str | None = LATEST) -> Program:
@@ -21,9 +22,7 @@ def program(handler: str, edition: str | None = LATEST) -> Program:
     {handler}
     on fits(o: Map) {{ o.total > 5 }}
 }}"""
-    loaded = load_text(text, "app.cell", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(text, edition=edition)
 
 
 FOUND = {

@@ -5,12 +5,10 @@ import operator
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.values import Variant
 from somart.core.values.scalars import SCALARS
+from tests.support.programs import compile_text
 
 OPERATORS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 ASCENDING = {
@@ -20,11 +18,7 @@ ASCENDING["Level"] = [Variant("Level", "Low"), Variant("Level", "High")]
 
 
 def started(source):
-    loaded = load_text(source, "app.cell", edition="2028")
-    assert loaded.program is not None, loaded.diagnostics
-    return App(
-        load_in_memory(generate(loaded.program, Manifest(), runtime="somart")), StandaloneEngine()
-    )
+    return App(compile_text(source, edition="2028"), StandaloneEngine())
 
 
 @pytest.mark.slow

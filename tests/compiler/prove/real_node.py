@@ -11,9 +11,7 @@ from itertools import count
 from random import Random
 from typing import NamedTuple
 
-from somac.codegen import generate, load_in_memory
 from somac.frontend.program import Program
-from somac.manifest import Manifest
 from somac.prove.memory_model.tables import Table
 from somart import App, SomaError, StandaloneEngine
 from somart.core.context.call_context import Identity
@@ -27,6 +25,7 @@ from somart.core.txn.transaction import drive
 from somart.core.validation.claims import stated_request
 from somart.core.validation.handler_signature import HandlerContract
 from somart.sim.disk import SimulatedDisk
+from tests.support.programs import compile_program
 
 CELL = "Random"
 FIRST_START = "the first start"
@@ -49,7 +48,7 @@ class RealNode:
     """A node that does nothing by itself, so that each step can be observed."""
 
     def __init__(self, program: Program) -> None:
-        self._spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+        self._spec = compile_program(program)
         self._disk, self._now = SimulatedDisk(Random(0)), 1_800_000_000_000
         self._keys = count()
 

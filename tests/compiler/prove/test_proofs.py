@@ -8,7 +8,6 @@ from textwrap import dedent
 import pytest
 
 from somac.cli.pipeline.compile_pipeline import read
-from somac.load import load_text
 from somac.manifest import Manifest, load_manifest
 from somac.prove import prove
 from somac.prove.goals.program_proofs import ProgramProofs
@@ -18,6 +17,7 @@ from somac.verify.data_rules import with_rules
 from somac.verify.logic.model_cache import ModelCache
 from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
+from tests.support.programs import load_program
 
 RULES = TESTS / "compiler" / "verify" / "rules"
 SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"
@@ -25,9 +25,7 @@ POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 
 
 def program_of(body, edition=LATEST, before=""):
-    loaded = load_text(f"{before} cell C {{ {body} }}", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(f"{before} cell C {{ {body} }}", edition=edition)
 
 
 def proof_of(body, edition=LATEST, before=""):

@@ -18,6 +18,7 @@ from somac.verify.logic.model_cache import ModelCache
 from somart.core.base.editions import LATEST
 from tests.compiler.prove.real_node import RealNode
 from tests.support.paths import ROOT
+from tests.support.programs import load_program
 
 pytestmark = pytest.mark.slow
 
@@ -35,9 +36,7 @@ LIKE = "on like(id: String, k: Int) { require r.has(id) else no  t.set((id, k), 
 
 
 def program_of(body):
-    loaded = load_text(PROGRAM % body, edition="2027")
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(PROGRAM % body, edition="2027")
 
 
 def proof_of(body, cache=None):

@@ -2,11 +2,11 @@
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, StandaloneEngine
+from tests.support.programs import compile_program
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,7 @@ SOURCES = [
 @pytest.mark.parametrize("field", ["x: Int?", "x: Int = 2", "x: Int = -2", "y: Int?"])
 def test_the_verdict_agrees_with_a_call(field, source):
     program, row = load_text(PROGRAM % (field, source), edition="2028").program, {"id": 1}
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     with App(spec, StandaloneEngine()) as app:
         holds = app.call("A", "f", [row, {"head": row, "rows": [row]}]) >= 0
     assert prove(program, Manifest())["r"].proved == holds

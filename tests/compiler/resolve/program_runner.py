@@ -3,27 +3,18 @@
 from __future__ import annotations
 
 from somac.check import check
-from somac.codegen import generate, load_in_memory
-from somac.frontend.program import Program
-from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.checks.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
-
-
-def loaded(text: str, edition: str | None = LATEST) -> Program:
-    """Load a program that has no syntax errors."""
-    found = load_text(text, "app.cell", edition=edition)
-    assert found.program is not None, (text, found.diagnostics)
-    return found.program
+from tests.support.programs import compile_program, load_program
 
 
 def run(text: str, name: str, *args: object, edition: str | None = LATEST) -> object:
     """Return the result of a handler of cell A, or its error message."""
-    spec = load_in_memory(generate(loaded(text, edition=edition), Manifest(), runtime="somart"))
+    spec = compile_program(load_program(text, edition=edition))
     with App(spec, StandaloneEngine(None)) as app:
         try:
             return app.call("A", name, list(args))
@@ -33,24 +24,24 @@ def run(text: str, name: str, *args: object, edition: str | None = LATEST) -> ob
 
 def errors(text: str, edition: str | None = LATEST) -> list[str]:
     """The errors of `check`, with their codes."""
-    found = check(loaded(text, edition=edition), Manifest())
+    found = check(load_program(text, edition=edition), Manifest())
     return [f"{d.code} {d.message}" for d in found if d.code.startswith("E")]
 
 
 def advice(text: str) -> list[str]:
     """The codes of the advice of `check`."""
-    return [d.code for d in check(loaded(text), Manifest()) if d.code.startswith("A")]
+    return [d.code for d in check(load_program(text), Manifest()) if d.code.startswith("A")]
 
 
 def about_termination(text: str, edition: str | None = LATEST) -> list[str]:
     """Return the termination results of `verify`, even for cells without a state machine."""
-    program = loaded(text, edition=edition)
+    program = load_program(text, edition=edition)
     endings = TerminationChecker(program)
     return [c.message for cell in program.live for c in endings.checks(cell)]
 
 
 def refinement_doubts(text: str) -> list[str]:
     """Return the refinement checks that `verify` could not prove."""
-    blocks = verify([loaded(text)], Manifest(), delivers).blocks
+    blocks = verify([load_program(text)], Manifest(), delivers).blocks
     checks = [check for block in blocks for check in block.checks]
     return [c.message for c in checks if "refinement" in c.message and c.status != "pass"]

@@ -12,13 +12,12 @@ from somac.explore.model.slicing import STATES, Slicer
 from somac.frontend.catalogue.builtins import BUILTINS, Builtin, Effect
 from somac.frontend.diagnostics import Severity
 from somac.frontend.editions import under_edition
-from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove.memory_model.context import Context
 from somac.resolve import resolve
 from somac.resolve.code.effects import describe_effects
 from somac.verify.machines.reachable_code import Reachability
-from somart.core.base.editions import LATEST
+from tests.support.programs import load_program
 
 PROGRAM = """cell A {
     memory { m: Map<String, Int> [persistent] }
@@ -74,14 +73,8 @@ CHECKS = {
 }
 
 
-def program_of(text):
-    loaded = load_text(text, edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
-
-
 def consumers_affected_by(call):
-    program = program_of(PROGRAM.replace("CALL", call))
+    program = load_program(PROGRAM.replace("CALL", call))
     cell = program.live[0]
     direct, caller = (resolve(program).handler(cell, name) for name in ("_op", "page"))
     numbers = {found.code[1:] for found in check(program, Manifest())}
@@ -156,7 +149,7 @@ cell B {
     ],
 )
 def test_indirect_writes_are_documented_and_rejected_as_nondeterministic(call):
-    program = program_of(ROUTES.replace("CALL", call))
+    program = load_program(ROUTES.replace("CALL", call))
     body = resolve(program).handler(program.live[0], "f")
     writes = describe_effects(program, body.cell, body.handler)[0]
     assert writes in ("writes ledger", "writes m, ledger")
@@ -175,7 +168,7 @@ def test_indirect_writes_are_documented_and_rejected_as_nondeterministic(call):
 )
 def test_shard_routing_includes_the_reads_of_enforced_rules(rule, scope):
     slots = " ".join(f"{s}: Map<String, Int> [persistent]" for s in ("m", "other", "unsharded"))
-    program = program_of(f"""cell A {{
+    program = load_program(f"""cell A {{
         memory {{ {slots} }}
         scale {{ replicas: 3, shard: m, other, consistency: strong }}
         rule "r" [enforced] {rule}

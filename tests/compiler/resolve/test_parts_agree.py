@@ -11,10 +11,10 @@ from tests.compiler.resolve.program_runner import (
     about_termination,
     advice,
     errors,
-    loaded,
     refinement_doubts,
     run,
 )
+from tests.support.programs import load_program
 
 LIFE = "state life { initial: open  open -> checked  checked -> paid }"
 
@@ -152,7 +152,7 @@ def test_a_handler_named_like_a_model_call_has_no_model_cost() -> None:
     text = """cell A { scale { memory: "64Mi" } cost { tokens: 10 }
         on recall(x: Int) { x } on think(x: Int) { x } on f() { recall(1) + think(2) } }"""
     assert run(text, "f") == 3
-    codes = [d.code for d in check(loaded(text), Manifest())]
+    codes = [d.code for d in check(load_program(text), Manifest())]
     assert codes == ["N194", "N197"]
 
 
@@ -160,5 +160,5 @@ def test_scale_sections_are_merged() -> None:
     text = """cell A { memory { s: Map [ephemeral] } on f() { 1 }
         scale { shard: s replicas: 3 } scale { consistency: eventual } }"""
     assert errors(text) == []
-    (cell,) = describe(loaded(text))["cells"]
+    (cell,) = describe(load_program(text))["cells"]
     assert cell["scale"] == {"consistency": "eventual", "replicas": 3, "shard": "s"}

@@ -6,10 +6,7 @@ A trial is a template such as `split(_, ",")`, and the name of a sample for its 
 import io
 from typing import NamedTuple
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, ROUND_PLACES
-from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.typecheck import infer
 from somart.cell_tests.runner import run_tests
@@ -18,6 +15,7 @@ from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.http.routes.response_builder import _status
 from somart.core.values.response_marker import STATUS
+from tests.support.programs import compile_program, load_program
 
 MANIFEST = '[package]\nname = "trials"\n[auth.jwt]\nsecret = "env:TRIAL_SECRET"\n'
 A_UUID = "0f8fad5b-d9cb-469f-a165-70867728950e"
@@ -191,9 +189,7 @@ def program(handlers=(), tests=(), edition="2028"):
     ]
     if edition == "2028":
         lines.append("cell Runs { workflow review(id: String) { step resting: sleep 1d } }")
-    loaded = load_text("\n".join(lines), edition=edition)
-    assert loaded.program is not None, [(d.message, d.span.line) for d in loaded.diagnostics]
-    return loaded.program
+    return load_program("\n".join(lines), edition=edition)
 
 
 def reported(trials, edition="2028"):
@@ -274,7 +270,7 @@ def _failing_as_written(trials, folder):
 def _compiled(loaded, folder):
     manifest, problems = parse_manifest(MANIFEST, folder / "soma.toml", "trials")
     assert not problems
-    return load_in_memory(generate(loaded, manifest, runtime="somart"))
+    return compile_program(loaded, manifest)
 
 
 def _sample_of(valid):

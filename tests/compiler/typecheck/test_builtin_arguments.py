@@ -31,7 +31,7 @@ from tests.compiler.typecheck.argument_trials import (
     templates,
     typed,
 )
-from tests.compiler.typecheck.typed_programs import loaded
+from tests.support.programs import load_program
 
 RELEASED_CALLS = Path(__file__).with_name("released_calls.txt")
 
@@ -134,7 +134,7 @@ def test_a_call_that_worked_in_a_release_is_no_error(edition):
     ],
 )
 def test_a_value_that_may_fit_at_run_time_is_accepted(handler, edition):
-    types = infer(loaded(f"cell A {{ {handler} }}", edition))
+    types = infer(load_program(f"cell A {{ {handler} }}", edition))
     assert types.mismatches == []
     assert [trap for trap in types.traps if trap.message] == []
 
@@ -171,7 +171,9 @@ def test_the_manual_shows_the_declaration_without_its_leniencies():
 def test_an_int_as_the_user_is_reported_with_a_way_out(call, edition):
     text = f"cell type User {{ id: Int }}\ncell A {{ on f(user: User, id: Int) {{\n{call} }} }}"
     manifest, _ = parse_manifest(MANIFEST, Path("soma.toml"), "trials")
-    (mismatch,) = (d for d in check(loaded(text, edition), manifest) if d.code in ("A370", "A501"))
+    (mismatch,) = (
+        d for d in check(load_program(text, edition), manifest) if d.code in ("A370", "A501")
+    )
     assert mismatch.span.line == 3
     assert "to_string(…)" in mismatch.fix
     assert mismatch.severity.name == "WARNING"  # the program's other handlers keep working
@@ -179,13 +181,15 @@ def test_an_int_as_the_user_is_reported_with_a_way_out(call, edition):
 
 @pytest.mark.parametrize("call", ["render(5)", "sign_in(5)", "sqrt(decimal(2))", "date(uuid())"])
 def test_a_released_program_may_catch_the_failure(call):
-    diagnostics = check(loaded(f"cell A {{ on f() {{ try {{ {call} }}.error }} }}"), Manifest())
+    diagnostics = check(
+        load_program(f"cell A {{ on f() {{ try {{ {call} }}.error }} }}"), Manifest()
+    )
     assert [d.code for d in diagnostics if d.code in ("A370", "A501")] == ["A501"]
 
 
 def test_variants_as_roles_get_a_warning():
     text = """cell type Role { variants { Admin } }
         cell A { on f(roles: List<Role>) { sign_in("ann", roles) } }"""
-    (warning,) = (d for d in check(loaded(text), Manifest()) if d.code in ("A370", "A501"))
+    (warning,) = (d for d in check(load_program(text), Manifest()) if d.code in ("A370", "A501"))
     assert (warning.code, warning.severity.name) == ("A501", "WARNING")
     assert "to_string" in warning.fix

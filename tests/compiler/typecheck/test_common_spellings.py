@@ -6,7 +6,8 @@ from somac.check import check
 from somac.cli import run_command
 from somac.formatter import format_text
 from somac.manifest import Manifest
-from tests.compiler.typecheck.typed_programs import loaded, running
+from tests.compiler.typecheck.typed_programs import running
+from tests.support.programs import load_program
 
 PAYMENT = """cell type Pay { variants { Cash, Card { last4: String } } }
 const MAX = 3
@@ -14,13 +15,13 @@ cell A { on run(last4: String) { %s } on _same(pay: Pay) { pay } }"""
 
 
 def codes(text, edition="2028"):
-    return [diagnostic.code for diagnostic in check(loaded(text, edition), Manifest())]
+    return [diagnostic.code for diagnostic in check(load_program(text, edition), Manifest())]
 
 
 def test_commas_may_separate_slots_and_the_formatter_removes_them():
     plain = "cell A { memory { a: Map<String, Int> b: List [persistent] invariant a.len < 9 } }"
     commas = plain.replace("> b", ">, b").replace("] i", "], i").replace("9", "9,")
-    assert loaded(commas).cells == loaded(plain).cells
+    assert load_program(commas).cells == load_program(plain).cells
     assert format_text(commas).text == format_text(plain).text
 
 

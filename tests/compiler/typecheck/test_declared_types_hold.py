@@ -14,14 +14,9 @@ from somac.typecheck import infer
 from somart.core.errors import SomaError
 from somart.core.values import Variant
 from somart.core.values.json_codec import to_json
-from tests.compiler.typecheck.typed_programs import (
-    loaded,
-    mypy_findings,
-    rejections,
-    responses,
-    running,
-)
+from tests.compiler.typecheck.typed_programs import mypy_findings, rejections, responses, running
 from tests.support.paths import ROOT
+from tests.support.programs import load_program
 
 PROGRAM = """
 cell type Level { variants { Low, High } }
@@ -50,7 +45,7 @@ def result(body, edition="2028", head="()", args=()):
 
 
 def findings(body, edition, head="(n: Int, s: String?, rows: List<Note>)"):
-    found = check(loaded(PROGRAM % (head, body), edition), Manifest())
+    found = check(load_program(PROGRAM % (head, body), edition), Manifest())
     return [one for one in found if one.kind == "type" or one.code[:3] in ("A44", "A45")]
 
 
@@ -214,7 +209,9 @@ def test_the_fix_of_a_condition_keeps_its_meaning(test):
     ],
 )
 def test_inferred_results(body, shown):
-    types = infer(loaded(PROGRAM % ("(n: Int, old: Note, change: Patch<Note>)", body), "2028"))
+    types = infer(
+        load_program(PROGRAM % ("(n: Int, old: Note, change: Patch<Note>)", body), "2028")
+    )
     (handler,) = (one for one in types.signatures.graph.bodies if one.name == "f")
     assert (str(types.result(handler)), types.mismatches) == (shown, [])
 
@@ -266,7 +263,9 @@ def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
 
 
 def test_generated_python_shows_the_types():
-    texts = {one.filename: one.text for one in generate(loaded(USERS, "2028"), Manifest()).modules}
+    texts = {
+        one.filename: one.text for one in generate(load_program(USERS, "2028"), Manifest()).modules
+    }
     assert list(texts) == ["types.py", "_users_base.py", "users.py", "program.py"]
     assert "class User(TypedDict):" in texts["types.py"]
     assert "def older(self, user: User, years: int) -> int:" in texts["users.py"]

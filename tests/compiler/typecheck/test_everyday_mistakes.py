@@ -5,7 +5,8 @@ import pytest
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
-from tests.compiler.typecheck.typed_programs import LIBRARY, loaded, rejections
+from tests.compiler.typecheck.typed_programs import LIBRARY, rejections
+from tests.support.programs import load_program
 
 MISTAKES = {
     "required field left out": (', "email", lowercase(email)', ""),
@@ -36,7 +37,7 @@ REJECTED_WITHOUT_EDITION = ("required field left out", "argument missing", "miss
 
 
 def test_the_unmodified_program_has_no_diagnostics():
-    assert [d for d in check(loaded(LIBRARY), Manifest()) if d.kind == "type"] == []
+    assert [d for d in check(load_program(LIBRARY), Manifest()) if d.kind == "type"] == []
     assert rejections(LIBRARY) == []
 
 
@@ -52,7 +53,7 @@ def test_a_mistake_gets_one_error_on_its_line(name):
 
 @pytest.mark.parametrize("name", sorted(MISTAKES.keys() - REJECTED_WITHOUT_EDITION)[::4])
 def test_without_an_edition_it_is_only_advice(name):
-    found = check(loaded(LIBRARY.replace(*MISTAKES[name]), None), Manifest())
+    found = check(load_program(LIBRARY.replace(*MISTAKES[name]), None), Manifest())
     (advice,) = (d for d in found if d.code in ("A341", "A370", "A371", "A372"))
     assert (advice.severity, advice.counted) == (Severity.WARNING, False)
     assert all(d.severity is not Severity.ERROR for d in found)

@@ -6,7 +6,8 @@ import pytest
 
 from somac.check import check
 from somac.manifest import Manifest
-from tests.compiler.typecheck.typed_programs import loaded, running
+from tests.compiler.typecheck.typed_programs import running
+from tests.support.programs import load_program
 
 PROGRAM = """cell type Line { price: Decimal }
 cell type Config { name: String, retries: Int = 3 }
@@ -52,5 +53,5 @@ def test_a_warning_means_that_the_typed_helper_has_another_result(
     typed = PROGRAM % (re.sub(r"\bT\b", declared, helper), arguments)
     results = {running(text).call("A", "run", []) for text in (generic, typed)}
     assert (len(results) == 2) == differs
-    codes = {diagnostic.code for diagnostic in check(loaded(generic), Manifest())}
+    codes = {diagnostic.code for diagnostic in check(load_program(generic), Manifest())}
     assert codes == ({"A467"} if differs else set())

@@ -9,9 +9,10 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.typecheck.uses.written_types import WRITTEN_TYPES_MAX
-from tests.compiler.typecheck.typed_programs import loaded, running
+from tests.compiler.typecheck.typed_programs import running
 from tests.compiler.typecheck.untyped_results import untyped_results
 from tests.support.paths import ROOT
+from tests.support.programs import load_program
 
 PROGRAM = """cell type Level { variants { Low, High } }
 cell type Line { sku: String, shop: Int, at: DateTime, level: Level }
@@ -39,7 +40,7 @@ cell A {
 
 
 def reported(body, helpers=""):
-    diagnostics = check(loaded(PROGRAM % (helpers, body)), Manifest())
+    diagnostics = check(load_program(PROGRAM % (helpers, body)), Manifest())
     assert all(diagnostic.severity is not Severity.ERROR for diagnostic in diagnostics), diagnostics
     return [diagnostic for diagnostic in diagnostics if diagnostic.code in ("A463", "A467", "A468")]
 
@@ -125,7 +126,7 @@ def test_a_result_that_no_lost_type_changes_is_not_reported(body):
 
 def test_a_response_that_has_lost_its_wire_names_is_reported():
     text = PROGRAM % ('on shops(all: List<Shop>) [POST "/"] { ({ all }).values }', "")
-    assert [warning.code for warning in check(loaded(text), Manifest())].count("A467") == 1
+    assert [warning.code for warning in check(load_program(text), Manifest())].count("A467") == 1
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ from somac.plan.pipelines import pipelines_of
 from somart.core.errors import SomaError
 from somart.core.values.field_access import own_field
 from somart.core.values.file_references import FileReference
-from tests.compiler.typecheck.typed_programs import loaded, running
+from tests.compiler.typecheck.typed_programs import running
+from tests.support.programs import load_program
 
 TYPES = """cell type Card [camel_case] { id: Int, title: String [wire("label")], due_day: Int }
 cell type Sort { variants { ByTitle = "title"  ByDay = "dueDay" } }
@@ -29,7 +30,7 @@ def source(params, body, more=""):
 
 
 def warnings(params, body, more=""):
-    diagnostics = check(loaded(source(params, body, more)), Manifest())
+    diagnostics = check(load_program(source(params, body, more)), Manifest())
     return [d for d in diagnostics if d.code in ("A341", "A370", "A438", "A499", "A500")]
 
 
@@ -194,7 +195,7 @@ def test_the_name_is_checked_for_rows_that_a_pipeline_builds(rows, field):
 @pytest.mark.parametrize("declared", ["Int", "Bool", "List<String>"])
 def test_a_name_that_is_no_string_gets_a_warning(declared):
     diagnostics = check(
-        loaded(source(f"by: {declared}, card: Card", "[card] |> distinct(by)")), Manifest()
+        load_program(source(f"by: {declared}, card: Card", "[card] |> distinct(by)")), Manifest()
     )
     (warning,) = (d for d in diagnostics if d.code == "A501")
     assert "needs the name of a field" in warning.message
@@ -213,7 +214,7 @@ def lost_names(body):
         {TYPES}cell A {{ memory {{ rows: Map<Int, Row>  cards: Map<Int, Card> }}
             on _page<T>(all: List<T>, by: String) -> List<T> {{ all |> sort_by(by) |> take(9) }}
             on f(name: String) {{ {body} }} }}"""
-    return [d.message for d in check(loaded(text), Manifest()) if d.code == "A467"]
+    return [d.message for d in check(load_program(text), Manifest()) if d.code == "A467"]
 
 
 @pytest.mark.parametrize(
@@ -292,7 +293,7 @@ def test_an_enum_as_the_key_leads_to_match(key):
 
 def test_a_wire_name_among_the_choices_gets_an_index():
     body = 'require contains(["label", "dueDay"], c) else 422 "no"\n' + SORT.format("c")
-    pipelines = pipelines_of(loaded(source("c: String", body + " |> take(2)")))
+    pipelines = pipelines_of(load_program(source("c: String", body + " |> take(2)")))
     (handler,) = (x for x in pipelines.code.graph.bodies if x.name == "f")
     (sort,) = (stage for _, stage in pipelines.of(handler).stages.values() if stage.choices)
     assert list(sort.choices) == ["title", "due_day"]
@@ -310,7 +311,7 @@ def test_a_rule_in_braces_is_told_to_drop_them(rule):
 
 @pytest.mark.parametrize(("declared", "fix"), [("String?", "remove"), ("String", "optional")])
 def test_a_default_of_unit_gets_a_fix_for_its_type(declared, fix):
-    diagnostics = check(loaded(f"cell type T {{ note: {declared} = () }}"), Manifest())
+    diagnostics = check(load_program(f"cell type T {{ note: {declared} = () }}"), Manifest())
     (error,) = (d for d in diagnostics if d.code == "E382")
     assert fix in error.fix
     assert ("optional" in error.fix) == (declared == "String")

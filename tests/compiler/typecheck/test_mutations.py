@@ -9,8 +9,9 @@ from somac.frontend import nodes as n
 from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somac.frontend.program import python_of
 from somac.resolve import resolve
-from tests.compiler.typecheck.typed_programs import LIBRARY, loaded, rejections
+from tests.compiler.typecheck.typed_programs import LIBRARY, rejections
 from tests.support.paths import ROOT
+from tests.support.programs import load_program
 from tests.support.soak_cases import soak_count
 
 EXAMPLES = sorted((ROOT / "examples").glob("*/*.cell"))
@@ -107,7 +108,7 @@ def as_one_file(main):
 
 def mutants():
     for text in (LIBRARY, *map(as_one_file, EXAMPLES)):
-        for kind, (start, end, new) in Mutations(loaded(text)).all():
+        for kind, (start, end, new) in Mutations(load_program(text)).all():
             yield kind, new, text[:start] + new + text[end:], text
 
 

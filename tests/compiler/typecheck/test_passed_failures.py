@@ -6,7 +6,8 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.manifest import Manifest
 from somart.core.errors import SomaError
-from tests.compiler.typecheck.typed_programs import loaded, responses, running
+from tests.compiler.typecheck.typed_programs import responses, running
+from tests.support.programs import load_program
 
 SHOP = """cell Shop {
     memory { orders: Map<String, Int> [persistent] }
@@ -30,7 +31,7 @@ def ordered(body, result="", edition="2028"):
 
 
 def codes(body, result="", edition="2028"):
-    return [d.code for d in check(loaded(SHOP % (result, body), edition), Manifest())]
+    return [d.code for d in check(load_program(SHOP % (result, body), edition), Manifest())]
 
 
 @pytest.mark.parametrize("result", ["", "-> Map"])
@@ -145,7 +146,7 @@ def test_an_emitter_commits_after_its_receiver_has_left_early():
     source = SHOP % ("", "emit placed(n)  n") + receiver
     placed, stored = responses(source, [("POST", "/orders", {"n": 9}), ("GET", "/stored", None)])
     assert (placed.status_code, stored.json()) == (201, {"result": 1})
-    [warning] = check(loaded(source, "2028"), Manifest())
+    [warning] = check(load_program(source, "2028"), Manifest())
     assert warning.code == "A456"
     assert "'Bonus.placed'" in warning.message
 

@@ -7,7 +7,8 @@ import pytest
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
-from tests.compiler.typecheck.typed_programs import loaded, rejections, running
+from tests.compiler.typecheck.typed_programs import rejections, running
+from tests.support.programs import load_program
 
 DECLARATIONS = """
 cell type Item { name: String, count: Int, note: String?, tags: List<String> }
@@ -79,7 +80,9 @@ def test_an_accepted_handler_raises_no_type_error(seed):
         text = f"on f{number}({PARAMETERS}) -> Int {{ {body} return {generated(rng, 'Int', 2)} }}"
         handlers.append(" ".join(text.split()))
     first = DECLARATIONS.count("\n") + 1
-    diagnostics = check(loaded(DECLARATIONS + "\n".join(handlers) + "}"), Manifest(), warns=False)
+    diagnostics = check(
+        load_program(DECLARATIONS + "\n".join(handlers) + "}"), Manifest(), warns=False
+    )
     rejected = {x.span.line - first for x in diagnostics if x.severity is Severity.ERROR}
     accepted = {at: text for at, text in enumerate(handlers) if at not in rejected}
     assert min(len(accepted), len(rejected)) > 10

@@ -12,7 +12,8 @@ from somac.frontend.expansion.builtin_types import FORMATTED
 from somac.typecheck import infer
 from somac.typecheck import model as t
 from tests.compiler.typecheck.program_forms import DECLARATIONS, handlers
-from tests.compiler.typecheck.typed_programs import loaded, mypy_findings, rejections, responses
+from tests.compiler.typecheck.typed_programs import mypy_findings, rejections, responses
+from tests.support.programs import load_program
 
 pytestmark = pytest.mark.slow
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 20))]
@@ -39,7 +40,7 @@ def assert_no_type_errors(routes):
 
 def test_every_expression_form_and_every_type_is_accepted_and_runs():
     routes = list(handlers(random.Random(0), depth=0, mistakes=0))
-    program = loaded(source(routes), "2028")
+    program = load_program(source(routes), "2028")
     assert [(one.message, one.span.text) for one in rejections(source(routes), "2028")] == []
     nodes = [node for cell in program.cells for node in walk(cell)]
     # Edition 2028 has no percentages, and loading expands rules and turns pipes into calls.
@@ -65,4 +66,4 @@ def test_an_accepted_route_raises_no_type_error(seed):
 @pytest.mark.parametrize("seed", SEEDS[:4])
 def test_the_generated_python_passes_strict_mypy(seed, tmp_path, mypy_cache):
     routes = accepted(list(handlers(random.Random(seed), depth=2, mistakes=0)))
-    assert mypy_findings([loaded(source(routes), "2028")], tmp_path, mypy_cache) == ""
+    assert mypy_findings([load_program(source(routes), "2028")], tmp_path, mypy_cache) == ""

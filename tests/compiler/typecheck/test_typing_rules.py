@@ -6,8 +6,8 @@ from somac.frontend import nodes as n
 from somac.load import load
 from somac.typecheck import infer
 from somart.core.base.editions import LATEST
-from tests.compiler.typecheck.typed_programs import loaded
 from tests.support.paths import ROOT
+from tests.support.programs import load_program
 
 PROGRAM = """
 cell type User { name: String, age: Int, bio: String?, boss: User? }
@@ -30,7 +30,7 @@ cell A {
 def messages(body, result="", edition=LATEST):
     return [
         found.message
-        for found in infer(loaded(PROGRAM % (result, body), edition=edition)).mismatches
+        for found in infer(load_program(PROGRAM % (result, body), edition=edition)).mismatches
     ]
 
 
@@ -62,7 +62,7 @@ def messages(body, result="", edition=LATEST):
     ],
 )
 def test_inferred_types(body, shown):
-    program = loaded(PROGRAM % ("", body))
+    program = load_program(PROGRAM % ("", body))
     handler = [s for s in program.cells[-1].sections if isinstance(s, n.Handler)][-1]
     assert str(infer(program).of(handler.body)) == shown
 

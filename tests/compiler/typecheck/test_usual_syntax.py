@@ -7,7 +7,8 @@ from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.resolve.annotations.access_control import AccessPolicy, access_of
-from tests.compiler.typecheck.typed_programs import loaded, responses
+from tests.compiler.typecheck.typed_programs import responses
+from tests.support.programs import load_program
 
 PROGRAM = """const MORE = [0, ...[1]]
 type Tag = String [min_length(1)]
@@ -125,7 +126,9 @@ def test_the_formatter_keeps_the_declarations():
     ],
 )
 def test_the_guard_of_a_cell_adds_to_those_of_its_handlers(own, access):
-    program = loaded(f"cell A [role(admin)] {{ on f() {own} {{ _g() }} on _g() {{ 1 }} }}", "2028")
+    program = load_program(
+        f"cell A [role(admin)] {{ on f() {own} {{ _g() }} on _g() {{ 1 }} }}", "2028"
+    )
     assert [access_of(program.handlers[name][0][1]) for name in ("f", "_g")] == [access, None]
 
 

@@ -12,39 +12,34 @@ import trio
 
 from somac.check import check
 from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
-from somac.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from tests.support.paths import ROOT
+from tests.support.programs import compile_program, load_program
 
 LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 
-def loaded(text, edition=LATEST):
-    result = load_text(text, edition=edition)
-    assert result.program is not None, [(d.message, d.span.line) for d in result.diagnostics]
-    return result.program
-
-
 def rejections(text, edition=LATEST):
     """Return the errors that `check` reports."""
-    return [d for d in check(loaded(text, edition), Manifest()) if d.severity is Severity.ERROR]
+    return [
+        d for d in check(load_program(text, edition), Manifest()) if d.severity is Severity.ERROR
+    ]
 
 
 def running(text, edition=LATEST):
     """Return an app for the program, with empty memory."""
-    spec = load_in_memory(generate(loaded(text, edition), Manifest(), runtime="somart"))
+    spec = compile_program(load_program(text, edition))
     return App(spec, StandaloneEngine(None))
 
 
 def responses(text, requests, edition="2028"):
     """Serve the program, and return its response to each `(method, path, JSON body)`."""
-    asgi = AsgiApp(load_in_memory(generate(loaded(text, edition), Manifest(), runtime="somart")))
+    asgi = AsgiApp(compile_program(load_program(text, edition)))
 
     async def send_all():
         client = httpx.AsyncClient(transport=httpx.ASGITransport(asgi), base_url="http://localhost")

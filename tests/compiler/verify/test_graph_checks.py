@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import about, lines, machine, report_on
+from tests.support.programs import compile_text
 
 JOB = "initial: queued queued -> running -> failed -> queued running -> done"
 
@@ -368,9 +367,7 @@ def test_recursion_through_implicit_calls(sections: str, doubtful: list[str]) ->
     ],
 )
 def test_an_implicit_call_cycle_overflows_the_stack_at_run_time(program: str) -> None:
-    loaded = load_text(program, edition=LATEST).program
-    assert loaded is not None
-    spec = load_in_memory(generate(loaded, Manifest(), runtime="somart"))
+    spec = compile_text(program)
     with App(spec, StandaloneEngine(None)) as app, pytest.raises(SomaError) as failure:
         app.call("A", "f", ("1",))
     assert failure.value.message == "stack overflow (recursion depth exceeded)"

@@ -15,21 +15,18 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.frontend import nodes as n
 from somac.frontend.program import Program, sections
-from somac.load import load_text
-from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.machines.state_graph import state_names
 from somac.verify.results.report import VerifyReport, status_of
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from somart.core.txn.machines.entity_state_machine import Machine
 from somart.core.txn.transaction import drive
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.programs import compile_program, load_program
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"
@@ -203,11 +200,7 @@ PROGRAMS: dict[str, tuple[str, str, str]] = {
 
 def program_of(arrows: str, body: str, others: str = "") -> Program:
     memory = "memory { log: Map<String, Int> [persistent] }"
-    loaded = load_text(
-        f"cell A {{ {memory} state m {{ {arrows} }} {body} }} {others}", edition=LATEST
-    )
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(f"cell A {{ {memory} state m {{ {arrows} }} {body} }} {others}")
 
 
 def calls(app: App) -> Iterator[tuple[Any, tuple[Any, ...]]]:
@@ -231,7 +224,7 @@ def stay(cell: Any, state: str, body: Callable[[str], Any]) -> None:
 
 def runs(program: Program, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[list[str]]]:
     """Map each state in which the entity can rest to the state sequences of single calls."""
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     steps: list[str] = []
     store = Machine._store
 

@@ -14,9 +14,7 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.frontend.program import Program
-from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.logic.ctl import parse
@@ -25,28 +23,25 @@ from somac.verify.logic.kripke import Kripke
 from somac.verify.machines.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.machine_mutants import NAMES, Arrows, mutants, original
 from tests.compiler.verify.verify_reference import holds_in
+from tests.support.programs import compile_program, load_program
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 
 
 def program_of(arrows: Arrows, initial: str) -> Program:
     declared = "\n".join(f"{source} -> {target}" for source, target in arrows)
-    loaded = load_text(
+    return load_program(
         f"cell A {{\n state m {{ initial: {initial}\n{declared} }}\n"
         " on go(id: String, to: String) { transition(id, to) }\n"
-        " on at(id: String) { get_status(id) }\n}",
-        edition=LATEST,
+        " on at(id: String) { get_status(id) }\n}"
     )
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
 
 
 def walked(program: Program, states: Sequence[str]) -> dict[str, list[str]]:
     """Return the transitions that the running program allows from each reachable state."""
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     with App(spec, StandaloneEngine(None)) as app:
         ways: dict[str, list[str]] = {app.call("A", "at", ("nobody",)): []}
         steps: dict[str, list[str]] = {}

@@ -5,13 +5,12 @@ import pytest
 from somac.explore import SearchBudget, explore, liveness_search
 from somac.explore.model.access_model import AccessModel
 from somac.explore.searches import search
-from somac.load import load_text
 from somac.reports.liveness_verdicts import with_liveness
 from somac.reports.policy_verdicts import policy_verdicts
 from somac.verify import verify
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.programs import load_program
 
 pytestmark = pytest.mark.slow
 
@@ -24,9 +23,7 @@ IN_ORDER = """rule "r" !n.has("second") || n.has("first")
 
 
 def program_of(body):
-    loaded = load_text(f"cell App {{\n{SLOT}\n{body}\n}}", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return loaded.program
+    return load_program(f"cell App {{\n{SLOT}\n{body}\n}}")
 
 
 def finding(body, toml=""):

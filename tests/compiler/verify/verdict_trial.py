@@ -12,18 +12,15 @@ import msgspec
 import trio
 import trio.testing
 
-from somac import codegen
 from somac.check import check
 from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
-from somac.load import load_text
 from somac.plan.verdicts import Growth
 from somac.reports.liveness_verdicts import with_liveness
 from somac.reports.verdicts import with_verdicts
 from somac.verify import verify
 from somac.verify.results.report import verdict_of
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.timers import apply_decision, begin, decide_timer, schedule_of
@@ -40,6 +37,7 @@ from somart.core.validation.request_type import request_value
 from somart.data_commands.row_import import ImportRequest, import_rows
 from tests.compiler.verify.verdict_programs import GOALS, IMPORTED_ROWS, generate
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.programs import compile_program, load_program
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 
@@ -176,13 +174,11 @@ class Deployment:
 
 
 def _program(text):
-    loaded = load_text(text, "shop.cell", edition=LATEST)
-    assert loaded.program is not None, (text, loaded.diagnostics)
-    return loaded.program
+    return load_program(text, path="shop.cell")
 
 
 def _compiled(program):
-    return codegen.load_in_memory(codegen.generate(program, PLAIN, runtime="somart"))
+    return compile_program(program, PLAIN)
 
 
 class Trial:

@@ -9,9 +9,6 @@ from typing import Any, NamedTuple
 
 import trio
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
@@ -22,6 +19,7 @@ from somart.core.http.messages.message import Request
 from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.support.programs import compile_text
 
 
 class Answer(NamedTuple):
@@ -47,9 +45,7 @@ class Served:
         edition: str | None = LATEST,
         path: str = "app.cell",
     ) -> None:
-        program = load_text(text, path, edition=edition).program
-        assert program is not None
-        self.spec = load_in_memory(generate(program, manifest or Manifest(), runtime="somart"))
+        self.spec = compile_text(text, path=path, edition=edition, manifest=manifest or Manifest())
         engine = StandaloneEngine(data)
         self.answers = IdempotencyStore(self.spec, engine)
         self.app = App(self.spec, engine)

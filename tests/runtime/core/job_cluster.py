@@ -17,7 +17,7 @@ from somart import App
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 
@@ -36,7 +36,7 @@ cell A {
 """
 NODE: ContextVar[Node] = ContextVar("node")
 
-program = cache(compiled)
+program = cache(compile_text)
 
 
 def source(options="tries 20", body='http_post("", id)'):

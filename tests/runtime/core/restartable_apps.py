@@ -10,20 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from somart.core.txn.program import ProgramSpec
 from somart.testing import TestApp
 
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
-
-
-def compiled(text: str, edition: str | None = LATEST) -> ProgramSpec:
-    loaded = load_text(text, "app.cell", edition=edition)
-    assert loaded.program is not None
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
 
 class Machine:

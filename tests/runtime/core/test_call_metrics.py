@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from somart import App
 from somart.core.txn.outcomes.call_metrics import BOUNDS, HandlerName, quantile
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell Shop {
@@ -29,7 +29,7 @@ cell Shop {
 
 @pytest.fixture
 def shop() -> Iterator[App]:
-    with App(compiled(SOURCE)) as app:
+    with App(compile_text(SOURCE)) as app:
         yield app
 
 

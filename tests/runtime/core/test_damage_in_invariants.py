@@ -5,12 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
-from somart.core.base.editions import LATEST
+from tests.support.programs import compile_text
 
 BUDGET = """
 cell Budget {
@@ -33,9 +29,7 @@ cell Budget {
 
 @pytest.mark.parametrize(("handler", "args"), [("spend", ["a", 501]), ("approve", ["a"])])
 def test_nothing_is_written_when_the_check_cannot_read(tmp_path, handler, args):
-    spec = load_in_memory(
-        generate(load_text(BUDGET, edition=LATEST).program, Manifest(), runtime="somart")
-    )
+    spec = compile_text(BUDGET)
     with App(spec, StandaloneEngine(tmp_path)) as app:
         app.call("Budget", "cap", ["a", 10])
     with closing(sqlite3.connect(tmp_path / "soma.db")) as database, database:

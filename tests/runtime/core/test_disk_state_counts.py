@@ -16,9 +16,9 @@ from somart.core.operations.status.node_overview import state_of
 from somart.core.txn.machines.entity_state_machine import Machine
 from somart.sim.disk import SimulatedDisk
 from tests.runtime.core.gauge_program import Clock
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
-SPEC = compiled("""
+SPEC = compile_text("""
 cell Lamps {
     memory { lamps: Map<String, Map> [persistent] }
     state lamp { initial: dark  dark -> lit  lit -> dark  lit -> broken }

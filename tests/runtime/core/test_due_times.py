@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from somart import SomaError
-from tests.runtime.core.restartable_apps import BEGIN, Machine, compiled
+from tests.runtime.core.restartable_apps import BEGIN, Machine
+from tests.support.programs import compile_text
 
 BILLS = """
 cell Bills {
@@ -25,7 +26,7 @@ def hours(times: list[int]) -> list[float]:
 
 @pytest.mark.slow
 def test_a_daily_timer_runs_once_a_day_despite_restarts(machine: Machine) -> None:
-    spec = compiled(BILLS)
+    spec = compile_text(BILLS)
     for _ in range(3):
         machine.run(spec, hours=23.5)
         for _ in range(10):
@@ -35,7 +36,7 @@ def test_a_daily_timer_runs_once_a_day_despite_restarts(machine: Machine) -> Non
 
 
 def test_runs_missed_during_downtime_are_coalesced(machine: Machine) -> None:
-    spec = compiled(BILLS)
+    spec = compile_text(BILLS)
     machine.run(spec, hours=1)
     machine.now += timedelta(days=5)
     machine.run(spec, seconds=1)
@@ -46,7 +47,7 @@ def test_runs_missed_during_downtime_are_coalesced(machine: Machine) -> None:
 
 
 def test_a_failed_run_is_not_repeated(machine: Machine) -> None:
-    spec = compiled(
+    spec = compile_text(
         "cell Bills { memory { sent: Map<String, Int> [persistent] } every 1d { 1 / 0 } }"
     )
     with machine.process(spec) as app, pytest.raises(SomaError, match="division by zero"):
@@ -57,7 +58,7 @@ def test_a_failed_run_is_not_repeated(machine: Machine) -> None:
 
 
 def test_timers_of_a_stateless_cell_count_from_startup(machine: Machine) -> None:
-    spec = compiled(
+    spec = compile_text(
         'cell Beat { memory { n: Map<String, Int> } every 1h { n.set("n", (n.get("n") ?? 0) + 1) }'
         ' on beats() { n.get("n") ?? 0 } }'
     )
@@ -71,7 +72,7 @@ def test_timers_of_a_stateless_cell_count_from_startup(machine: Machine) -> None
 
 @pytest.mark.parametrize("interval", ["every 1s", "every 30s"])
 def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interval: str) -> None:
-    spec = compiled(
+    spec = compile_text(
         f"cell Poll {{ memory {{ todo: Map<String, Int> [persistent] }} {interval}"
         " { for id in todo.keys { todo.delete(id) } } }",
         edition=None,
@@ -84,7 +85,7 @@ def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interv
 
 
 def test_a_clock_that_is_set_back_delays_a_timer_by_one_interval(machine: Machine) -> None:
-    spec = compiled(BILLS)
+    spec = compile_text(BILLS)
     machine.run(spec, hours=1)
     machine.now -= timedelta(days=300)
     with machine.process(spec) as app:
@@ -96,8 +97,8 @@ def test_a_clock_that_is_set_back_delays_a_timer_by_one_interval(machine: Machin
 
 def test_timer_schedules_survive_a_program_change(machine: Machine) -> None:
     """A new version has another block before it, and another interval."""
-    machine.run(compiled(BILLS), hours=20)
-    spec = compiled(BILLS.replace("every 1d", "every 7d { sent.append(0) } every 1d"))
+    machine.run(compile_text(BILLS), hours=20)
+    spec = compile_text(BILLS.replace("every 1d", "every 7d { sent.append(0) } every 1d"))
     with machine.process(spec) as app:
         app.clock.move(hours=4)
         assert hours(app.Bills.all()) == [24]
@@ -124,7 +125,7 @@ def test_a_daily_timer_runs_once_across_a_dst_change(
     machine: Machine, begin: str, wanted: list[str]
 ) -> None:
     """Each process runs for 25 minutes, with one minute of downtime in between."""
-    spec = compiled(NIGHTLY)
+    spec = compile_text(NIGHTLY)
     machine.now = datetime.fromisoformat(f"{begin}+00:00")
     end = machine.now + timedelta(days=3)
     while machine.now < end:
@@ -141,7 +142,7 @@ def test_a_daily_timer_runs_once_across_a_dst_change(
 
 
 def test_a_new_daily_timer_waits_for_its_first_occurrence(machine: Machine) -> None:
-    spec = compiled(NIGHTLY)
+    spec = compile_text(NIGHTLY)
     with machine.process(spec) as app:
         assert app.Reports.all() == []
         app.clock.move(hours=15)
@@ -152,7 +153,7 @@ def test_a_new_daily_timer_waits_for_its_first_occurrence(machine: Machine) -> N
 
 @pytest.mark.slow
 def test_a_calendar_timer_runs_again_after_a_clock_that_was_ahead(machine: Machine) -> None:
-    spec = compiled("""cell A {
+    spec = compile_text("""cell A {
         memory { runs: List<Int> [persistent] }
         every day at 09:30 { runs.append(now()) }
         on count() { runs.len }

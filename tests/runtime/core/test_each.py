@@ -11,11 +11,7 @@ import pytest
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.errors import CONFLICT, UNKNOWN
 from somart.core.http.access.idempotency import IdempotencyStore
 from somart.core.http.messages.message import Request, Response
@@ -25,6 +21,7 @@ from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive
 from somart.core.values.each_steps import Steps
+from tests.support.programs import compile_text
 
 Start = Callable[..., App]
 
@@ -91,9 +88,7 @@ cell Other {
 
 @cache
 def program() -> ProgramSpec:
-    loaded = load_text(SHOP, "shop.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SHOP, path="shop.cell")
 
 
 @pytest.fixture(params=[True, False], ids=["persistent", "memory"])

@@ -13,7 +13,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.base.editions import LATEST
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 ROWS = 6
 PROGRAM = """
@@ -34,7 +34,7 @@ OPEN = "filter(r => r.open == true)"
 
 @cache
 def program(work, edition=None):
-    return compiled(PROGRAM.format(work=work), edition)
+    return compile_text(PROGRAM.format(work=work), edition)
 
 
 def rows_after(work, *calls, engine=None, count=ROWS, edition=None):

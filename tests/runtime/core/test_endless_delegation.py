@@ -6,13 +6,10 @@ import sys
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.base.limits import DELEGATE_PREFIXES
+from tests.support.programs import compile_text
 
 TEXT = """
 cell Main {
@@ -25,9 +22,7 @@ PREFIX = "delegate error: "
 
 @pytest.fixture
 def app() -> App:
-    loaded = load_text(TEXT, "main.cell", edition=LATEST)
-    assert loaded.program is not None
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text(TEXT, path="main.cell")
     return App(spec, StandaloneEngine(None))
 
 

@@ -7,16 +7,15 @@ import trio
 
 from somac.check.contracts.enforced_rules import enforcement_errors
 from somac.cli.commands import invoke
-from somac.codegen import generate, load_in_memory
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
-from somac.manifest import Manifest
 from somac.reports.describe import describe
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import manual_transition
+from tests.support.programs import compile_program
 
 SHOP = """cell Shop {
     memory {
@@ -45,7 +44,7 @@ def shop(condition):
 def app_of(source, **options):
     program = load_text(source, edition=None).program
     assert not list(enforcement_errors(program))
-    return App(load_in_memory(generate(program, Manifest(), runtime="somart", **options)))
+    return App(compile_program(program, **options))
 
 
 def assert_rejected(call, *arguments):

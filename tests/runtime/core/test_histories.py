@@ -20,7 +20,7 @@ from somart.core.jobs.timers import decide_timer, schedule_of
 from somart.core.operations.status.entity_view import describe_entity
 from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.entities import HistoryRecord
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell Lamps {
@@ -45,7 +45,7 @@ cell Lamps {
     every 1s { 1 / 0 }
 }
 """
-SPEC = compiled(SOURCE)
+SPEC = compile_text(SOURCE)
 
 
 class Clock:

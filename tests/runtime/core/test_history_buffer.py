@@ -22,7 +22,7 @@ from somart.core.base import limits
 from somart.core.context.call_context import CallContext
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 KEEP = 4
 SOURCE = """
@@ -32,7 +32,7 @@ cell Lamps {
     on turn(id: String, times: Int) { for n in range(0, times) { transition(id, "lit") } }
 }
 """
-PROGRAM = compiled(SOURCE)
+PROGRAM = compile_text(SOURCE)
 SPEC = replace(PROGRAM, manifest=replace(PROGRAM.manifest, history={"keep": KEEP}))
 NEIGHBOURS = [name for n in range(10_000) if hash_of(name := f"n{n}").startswith("1bc")][:4]
 """They have the same shelf, until that is divided."""

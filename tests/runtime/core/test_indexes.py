@@ -37,14 +37,14 @@ from tests.runtime.core.index_scenarios import (
     rebuild,
     unusable,
 )
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 from tests.system.simulation.index_audit import (
     drop_stored_indexes,
     indexes_of,
 )
 
-SHOP = compiled(TEXT)
-STORED = compiled(
+SHOP = compile_text(TEXT)
+STORED = compile_text(
     TEXT.replace("[ephemeral]", "[persistent, indexed(customer)]", 1).replace(
         "[ephemeral]", "[persistent]"
     )
@@ -301,7 +301,7 @@ def test_indexes_are_built_in_the_background(
 def test_encrypted_slots_have_no_stored_index(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         fill(app, 3)
-    program = compiled(TEXT.replace("[ephemeral]", "[persistent, encrypted]"))
+    program = compile_text(TEXT.replace("[ephemeral]", "[persistent, encrypted]"))
     with App(program, StandaloneEngine(tmp_path, cache=0)) as app:
         assert not fill(app, 20).resident
         assert len(app.call("Shop", "of", ("c1",))) == 3

@@ -31,11 +31,11 @@ from tests.runtime.core.index_scenarios import (
     play,
     rebuild,
 )
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 from tests.system.simulation.index_audit import indexes_of
 
-ENDING = compiled(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))
-LASTING = compiled(TEXT.replace("[ephemeral]", "[persistent]", 1))
+ENDING = compile_text(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))
+LASTING = compile_text(TEXT.replace("[ephemeral]", "[persistent]", 1))
 ROW = {"id": "k019", "customer": "c5", "total": 19, "due": -19}
 """The last one of twenty, as `fill` has written it."""
 

@@ -20,7 +20,7 @@ from somart.core.jobs.running_job import RunningJob
 from somart.core.operations.status.node_overview import count_dead_letters
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.outbox.job_outbox import decode_job
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 MANY = 300
 """Enough rows for a table to have indexes."""
@@ -48,7 +48,7 @@ cell A {
     on hang(i: Int) [outside] { sleep(1h) }
 }
 """
-program = cache(lambda: compiled(PROGRAM))
+program = cache(lambda: compile_text(PROGRAM))
 
 
 class Ownership:

@@ -6,7 +6,7 @@ from somart import App, StandaloneEngine
 from somart.core.base import limits
 from somart.core.model.slot_properties import SlotRules
 from somart.postgres.store.cached.cache import Cache
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 PROGRAM = """
 cell A {
@@ -20,7 +20,7 @@ SHARE = CACHE // limits.TRANSIENT_CACHE_SHARE
 
 
 def test_an_outbox_moves_to_disk_before_the_cache_is_full(tmp_path):
-    program = compiled(PROGRAM)
+    program = compile_text(PROGRAM)
     for jobs in (600, 1200):
         with App(program, StandaloneEngine(tmp_path, cache=CACHE)) as app:
             for first in range(0, 600, 100):

@@ -12,9 +12,7 @@ import somart.std
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.base.editions import LATEST
@@ -22,6 +20,7 @@ from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.core.jobs.job_admin import list_jobs, retry_jobs
 from somart.core.txn.transaction import drive
+from tests.support.programs import compile_program, compile_text
 
 SHOP = """
 cell Shop {
@@ -122,9 +121,7 @@ class Provider:
 
 @cache
 def program(edition: str | None = LATEST) -> ProgramSpec:
-    loaded = load_text(SHOP, "shop.cell", edition=edition)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SHOP, path="shop.cell", edition=edition)
 
 
 @pytest.fixture
@@ -563,7 +560,7 @@ def test_job_arguments_are_encrypted_if_a_slot_is(tmp_path: Path) -> None:
     for number, secret in enumerate((", encrypted", "")):
         loaded = load_text(source.replace(" SECRET", secret), "cards.cell", edition=LATEST)
         assert loaded.program is not None
-        spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+        spec = compile_program(loaded.program)
         with App(spec, StandaloneEngine(tmp_path / str(number))) as app:
             app.call("Cards", "pay", ["a"])
         kept = b"".join(path.read_bytes() for path in (tmp_path / str(number)).iterdir())

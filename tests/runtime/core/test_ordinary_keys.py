@@ -5,15 +5,12 @@ import random
 import pytest
 import trio
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.operations.status.entity_view import describe_entity
 from somart.core.values.slot_keys import ESCAPE
+from tests.support.programs import compile_text
 
 PROGRAM = """cell A {
     memory {
@@ -36,8 +33,7 @@ KEYS = ["", "A", "_", "_^", "_^z", ESCAPE, f"{ESCAPE}__a", "__", "___", "__a", "
 
 
 def app_of(edition, data=None, source=PROGRAM):
-    program = load_text(source, edition=edition).program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(source, edition=edition)
     return App(spec, StandaloneEngine(data))
 
 

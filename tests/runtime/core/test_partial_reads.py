@@ -13,7 +13,7 @@ from somart.core.backends.sqlite.database import Database
 from somart.core.base import limits
 from somart.standalone.backup import BackupSnapshot
 from tests.runtime.core.gauge_program import Clock
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 ROWS = 400
 FEW = 40
@@ -56,7 +56,7 @@ class Shop:
     """A program restarted on existing rows, none of which fit in its cache."""
 
     def __init__(self, folder: Path, rules: str = "", invariant: str = "") -> None:
-        self.spec = compiled(PROGRAM.format(rules=rules, invariant=invariant))
+        self.spec = compile_text(PROGRAM.format(rules=rules, invariant=invariant))
         self.clock = Clock()
         with App(self.spec, StandaloneEngine(folder, clock=self.clock, cache=0)) as app:
             app.call("Shop", "fill", [ROWS])

@@ -17,7 +17,7 @@ from somart.core.base import limits
 from somart.core.storage.interface import RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from tests.runtime.core.index_scenarios import disturbed
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 PROGRAM = """
 cell Shop {{
@@ -172,7 +172,7 @@ def test_random_pipelines_give_the_same_results_with_indexes(
 ) -> None:
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
     # Errors are compared too, and an edition may skip the row that causes one (`lazy_queries`).
-    spec = compiled(PROGRAM.format(handlers="".join(pairs)), edition=None)
+    spec = compile_text(PROGRAM.format(handlers="".join(pairs)), edition=None)
     with TemporaryDirectory() as folder, App(spec, StandaloneEngine(folder, cache=cache)) as app:
         for key, row in rows.items():
             app.call("Shop", "put", (key, row))
@@ -196,7 +196,7 @@ CHECKS_C = "filter(r => r.a == n && r.b > 0 && r.c <= t)"
 )
 def test_replicas_see_a_phantom_despite_a_column_that_is_only_type_checked(asked):
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
-    with App(compiled(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
+    with App(compile_text(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
         for key, row in SOME.items():
             app.call("Shop", "put", (key, row))
         take_turn(app, len(asked), (1, "x"), [], ("put", "k7", {"a": 1, "b": 2, "c": "x"}))
@@ -217,7 +217,7 @@ def test_queries_that_share_indexes_miss_no_write(seed):
     rng = Random(seed)
     asked = related_pipelines(rng)
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
-    with App(compiled(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
+    with App(compile_text(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
         for _ in range(30):
             row = {"a": rng.randrange(3), "b": rng.randrange(3), "c": rng.choice("xyz")}
             args = rng.randrange(3), rng.choice("xyz")

@@ -2,11 +2,11 @@
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import load_manifest
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_program
 
 CLUB = """cell Club {
     memory { members: Map<String, Map> [persistent PROPERTY]  counts: Map<String, Int> }
@@ -30,7 +30,7 @@ def unit(tmp_path, more="", prop="", toml="", edition=LATEST):
 
 
 def app_of(program, manifest, engine=None):
-    return App(load_in_memory(generate(program, manifest, runtime="somart")), engine)
+    return App(compile_program(program, manifest), engine)
 
 
 def rejected(app):

@@ -10,7 +10,7 @@ import trio
 from somart import App, StandaloneEngine
 from somart.core.base import limits
 from somart.core.jobs.timers import begin, run_timers, schedule_of
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +25,7 @@ cell A {{
 }}
 """
 SIMPLE = "every 1h { each 1 i in range(0, 5) { note(i) } }"
-program = cache(lambda timers: compiled(PROGRAM.format(timers=timers)))
+program = cache(lambda timers: compile_text(PROGRAM.format(timers=timers)))
 
 
 class Node:

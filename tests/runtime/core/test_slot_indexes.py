@@ -8,9 +8,9 @@ from somart.core.model.index_spec import parse_index
 from somart.core.storage.cursor import count
 from somart.core.storage.rows import TableEntry
 from somart.core.values import Variant
-from tests.runtime.core.restartable_apps import compiled
+from tests.support.programs import compile_text
 
-SPEC = compiled(
+SPEC = compile_text(
     """
 cell type Status { variants { Open = "open", Done = "done" } }
 cell type Task { status: Status = Status.Open [was phase] }

@@ -10,7 +10,8 @@ from somart import SomaError
 from somart.core.jobs.timeout_backfill import Backfill
 from somart.core.model.program_spec import TimerInfo
 from somart.core.model.timeout_identity import TimeoutMarks, keyed_timeouts
-from tests.runtime.core.restartable_apps import Machine, compiled
+from tests.runtime.core.restartable_apps import Machine
+from tests.support.programs import compile_text
 
 SHOP = """
 cell Shop {
@@ -33,7 +34,7 @@ cell Shop {
 
 @pytest.mark.slow
 def test_a_state_timeout_fires_only_if_the_state_is_unchanged(machine: Machine) -> None:
-    with machine.process(compiled(SHOP)) as app:
+    with machine.process(compile_text(SHOP)) as app:
         app.Shop.place("a")
         app.clock.move(hours=12)
         app.Shop.place("b")
@@ -51,7 +52,7 @@ def test_a_state_timeout_fires_only_if_the_state_is_unchanged(machine: Machine) 
 
 @pytest.mark.slow
 def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
-    with machine.process(compiled(SHOP)) as app:
+    with machine.process(compile_text(SHOP)) as app:
         app.Shop.place("a")
         app.clock.move(days=3)
         app.Shop.place("a")
@@ -64,7 +65,7 @@ def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
 
 @pytest.mark.slow
 def test_timeouts_fire_exactly_once_across_restarts(machine: Machine) -> None:
-    spec = compiled(SHOP)
+    spec = compile_text(SHOP)
     with machine.process(spec) as app:
         app.Shop.place("a")
     for _ in range(14):
@@ -84,10 +85,10 @@ def test_a_new_timeout_starts_at_deployment_for_existing_entities(
     machine: Machine,
 ) -> None:
     lines = [line for line in SHOP.splitlines() if "after" not in line]
-    with machine.process(compiled("\n".join(lines))) as app:
+    with machine.process(compile_text("\n".join(lines))) as app:
         app.Shop.place("a")
         app.clock.move(days=10)
-    with machine.process(compiled(SHOP)) as app:
+    with machine.process(compile_text(SHOP)) as app:
         app.clock.move(days=3, seconds=-1)
         assert app.Shop.status("a") == "awaiting_payment"
         app.clock.move(seconds=1)
@@ -95,7 +96,7 @@ def test_a_new_timeout_starts_at_deployment_for_existing_entities(
 
 
 def test_a_failed_timeout_is_retried_and_blocks_no_other(machine: Machine) -> None:
-    spec = compiled("""
+    spec = compile_text("""
         cell Shop {
             memory { open: Map<String, Bool> [persistent]  tries: Map<String, Int> }
             state order { initial: new  new -> waiting -> done }
@@ -121,7 +122,7 @@ def test_a_failed_timeout_is_retried_and_blocks_no_other(machine: Machine) -> No
 
 
 def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) -> None:
-    spec = compiled("""
+    spec = compile_text("""
         cell Shop {
             memory { notes: Log<String> [persistent] }
             state order { initial: new  new -> open -> closed }
@@ -140,7 +141,7 @@ def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) ->
 @pytest.mark.slow
 def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("somart.core.base.limits.STATE_TIMEOUT_RETRIES", 4)
-    spec = compiled("""
+    spec = compile_text("""
         cell Shop {
             memory { notes: Log<Int> [persistent] }
             state order { initial: new  new -> open -> closed }
@@ -173,7 +174,7 @@ cell Leases {
 @pytest.mark.slow
 @pytest.mark.parametrize("renewed", [False, True])
 def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed: bool) -> None:
-    with machine.process(compiled(LEASES, edition=None)) as app:
+    with machine.process(compile_text(LEASES, edition=None)) as app:
         for entity in ("a", "b", "__c"):
             app.Leases.take(entity)
             app.clock.move(seconds=1)
@@ -190,7 +191,7 @@ def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed
 
 @pytest.mark.slow
 def test_many_entities_that_arrived_together_time_out_after_a_restart(machine: Machine) -> None:
-    spec = compiled(LEASES)
+    spec = compile_text(LEASES)
     with machine.process(spec) as app:
         app.Leases.take_many(300)
     with machine.process(spec) as app:
@@ -201,9 +202,9 @@ def test_many_entities_that_arrived_together_time_out_after_a_restart(machine: M
 @pytest.mark.slow
 def test_any_id_times_out_even_if_it_arrived_before_the_block_existed(machine: Machine) -> None:
     without = "\n".join(line for line in SHOP.splitlines() if "after" not in line)
-    with machine.process(compiled(without, "2028")) as app:
+    with machine.process(compile_text(without, "2028")) as app:
         app.Shop.place("__a")
-    with machine.process(compiled(SHOP, "2028")) as app:
+    with machine.process(compile_text(SHOP, "2028")) as app:
         app.Shop.place("__b")
         app.Shop.place("\x1f__b")
         app.clock.move(days=2)
@@ -215,7 +216,7 @@ def bills(*blocks):
     timeouts = " ".join(
         'after {} in unpaid {{ notes.append("{}") }}'.format(*block.split()) for block in blocks
     )
-    return compiled(f"""cell Shop {{
+    return compile_text(f"""cell Shop {{
         memory {{ notes: List<String> [persistent] }}
         state bill {{ initial: new  new -> unpaid }}
         {timeouts}

@@ -12,15 +12,14 @@ import pytest
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load
-from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
 from somart.core.context.call_context import call_scope
 from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.executor.transaction_loop import lock_free, memory_only
 from somart.core.txn import preempt
+from tests.support.programs import compile_program
 
 SOURCE = """
 cell A {
@@ -75,7 +74,7 @@ def compiled():
         (source := Path(folder) / "a.cell").write_text(SOURCE)
         loaded = load(str(source))
     assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_program(loaded.program)
 
 
 @pytest.fixture

@@ -9,9 +9,9 @@ import trio.testing
 
 from somart import App, TimerInfo
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.jobs.timers import Timer, TimerSchedule, run_timers
 from tests.runtime.core.gauge_program import Gauge
+from tests.support.programs import compile_text
 
 Start = Callable[..., App]
 
@@ -57,15 +57,8 @@ def test_timers_are_declared_in_source_order() -> None:
 
 
 def test_a_failed_tick_is_reported_with_its_location() -> None:
-    from somac.codegen import generate, load_in_memory
-    from somac.load import load_text
-    from somac.manifest import Manifest
 
-    loaded = load_text(
-        "cell A {\n    every 1s {\n        1 / 0\n    }\n    on f() { 1 }\n}\n", edition=LATEST
-    )
-    assert loaded.program is not None
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text("cell A {\n    every 1s {\n        1 / 0\n    }\n    on f() { 1 }\n}\n")
     app = App(spec, StandaloneEngine())
     log: list[str] = []
 

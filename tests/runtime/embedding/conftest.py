@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from somart import ProgramSpec
-from tests.runtime.embedding.embedding_programs import ORDERS, compiled
+from tests.runtime.embedding.embedding_programs import ORDERS
+from tests.support.programs import compile_text
 
 
 @pytest.fixture(scope="session")
 def orders() -> ProgramSpec:
-    return compiled(ORDERS)
+    return compile_text(ORDERS)

@@ -1,12 +1,6 @@
-"""Programs for the embedding tests, compiled as by `soma run`."""
+"""Programs for the embedding tests."""
 
 from __future__ import annotations
-
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
-from somart import ProgramSpec
-from somart.core.base.editions import LATEST
 
 ORDERS = """
 cell Orders {
@@ -47,10 +41,3 @@ cell Stock {
     on put(item: String, level: Int) { levels.set(item, level) level }
 }
 """
-
-
-def compiled(text: str) -> ProgramSpec:
-    """Compile and load a program from source."""
-    loaded = load_text(text, edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

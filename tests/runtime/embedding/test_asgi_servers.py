@@ -15,10 +15,10 @@ import pytest
 from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 
-from somac.cli import run_command
 from somart.core.backends.sqlite.database import Database
 from somart.core.base.limits import LOCK_WAIT_MS
 from tests.runtime.embedding.shop_servers import SERVERS, SHOP, Answer, Server, serving
+from tests.support.programs import build_package
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "shop.cell").write_text(SHOP)
     (folder / "static").mkdir()
     (folder / "static" / "a.css").write_text("b { color: red }")
-    assert run_command(["build", str(folder / "shop.cell"), "-o", str(folder / "dist")]) == 0
+    build_package(folder / "shop.cell", folder / "dist")
     return folder / "dist"
 
 

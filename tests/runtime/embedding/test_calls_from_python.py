@@ -201,10 +201,11 @@ def test_timers_run_when_enabled(orders: ProgramSpec) -> None:
 
 PREFACE = """
 import os, sys
-from tests.runtime.embedding.embedding_programs import ORDERS, compiled
+from tests.runtime.embedding.embedding_programs import ORDERS
+from tests.support.programs import compile_text
 from somart import SomaError
 from somart.embedded import open_app
-app = open_app(compiled(ORDERS), sys.argv[1])
+app = open_app(compile_text(ORDERS), sys.argv[1])
 app.Orders.add("n")
 """
 

@@ -16,7 +16,7 @@ from somart import SomaError
 from somart.core.node import manual_clock
 from somart.core.schema.check import identify
 from somart.testing import TestApp
-from tests.runtime.embedding.embedding_programs import compiled
+from tests.support.programs import compile_text
 
 OFFERS = """
 cell Offers {
@@ -66,7 +66,7 @@ NOON = datetime(2030, 1, 31, 12, tzinfo=UTC)
 
 @pytest.fixture
 def offers(tmp_path: Path) -> Iterator[TestApp]:
-    with TestApp(compiled(OFFERS), tmp_path) as app:
+    with TestApp(compile_text(OFFERS), tmp_path) as app:
         yield app
 
 
@@ -88,7 +88,7 @@ def test_the_clock_advances_only_when_moved(offers: TestApp) -> None:
 
 
 def test_jobs_run_when_due(tmp_path: Path) -> None:
-    with TestApp(compiled(CALLING), tmp_path) as app:
+    with TestApp(compile_text(CALLING), tmp_path) as app:
         app.clock.set(NOON)
         app.Invoices.write("a")
         assert app.Invoices.lines() == []
@@ -129,7 +129,7 @@ def test_pending_waits_continue_when_the_clock_is_set(offers: TestApp) -> None:
 
 
 def test_timer_failures_are_reported_after_all_timers_run() -> None:
-    with TestApp(compiled(FAILING), None) as app:
+    with TestApp(compile_text(FAILING), None) as app:
         app.clock.move(minutes=2)
         with pytest.raises(SomaError, match="worn out") as caught:
             app.clock.move(minutes=2)
@@ -146,7 +146,7 @@ def test_the_clock_requires_a_zone_and_cannot_go_back(offers: TestApp) -> None:
 
 def test_a_directory_can_be_opened_again(tmp_path: Path) -> None:
     for times in (1, 2):
-        with TestApp(compiled(OFFERS), tmp_path) as app:
+        with TestApp(compile_text(OFFERS), tmp_path) as app:
             app.clock.set(NOON)
             app.Offers.soon("x")
             assert app.Offers.lines() == ["x"] * times
@@ -214,7 +214,7 @@ cell Billing {
 def test_a_calendar_timer_wakes_only_when_it_is_due_or_the_clock_is_set(monkeypatch) -> None:
     decisions = Mock(wraps=manual_clock.decide_timer)
     monkeypatch.setattr(manual_clock, "decide_timer", decisions)
-    with TestApp(compiled(NIGHTLY), None) as app:
+    with TestApp(compile_text(NIGHTLY), None) as app:
         app.clock.set(datetime(2020, 1, 1, 2, 59, 50, tzinfo=UTC))
         app.clock.move(seconds=10)
         assert app.Billing.total() == 1
@@ -227,7 +227,7 @@ def test_a_calendar_timer_wakes_only_when_it_is_due_or_the_clock_is_set(monkeypa
 
 
 def test_successive_test_apps_share_codecs_and_schema_but_no_data() -> None:
-    spec = compiled(NIGHTLY)
+    spec = compile_text(NIGHTLY)
     with TestApp(spec, None) as first:
         first.clock.move(days=1)
         assert first.Billing.total() == 1

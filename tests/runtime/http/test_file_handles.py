@@ -8,8 +8,8 @@ from threading import Thread
 
 import pytest
 
-from tests.backends.postgres.node_processes import wait_until
 from tests.runtime.http.drive_nodes import MIB, SMALL, backend, start
+from tests.support.postgres import wait_until
 
 __all__ = ["backend", "start"]  # fixtures
 

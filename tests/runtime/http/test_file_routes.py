@@ -7,12 +7,9 @@ import httpx
 import pytest
 
 from somac.cli import run_command
-from somac.codegen import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.core.http.routes.file_response import byte_range
+from tests.support.programs import compile_text
 
 MANIFEST = '[package]\nname = "app"\nedition = "2028"\n'
 ALBUM = """cell type Upload { photos: List<File>, cover: File?, title: String }
@@ -127,8 +124,7 @@ def test_a_range_is_clipped_or_ignored(header, expected):
 
 def test_an_asgi_server_streams_files_too(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    program = load_text(ALBUM, edition="2028").program
-    app = AsgiApp(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    app = AsgiApp(compile_text(ALBUM, edition="2028"))
     content = bytes(range(256)) * 36_000  # beyond `[serve] max_body`
 
     async def exchange():
@@ -185,8 +181,7 @@ def test_an_embedding_program_gets_a_large_file_back(tmp_path, monkeypatch):
     text = ALBUM.replace(
         "    on show(", "    on stored(name: String) { photos[name] }\n    on show("
     )
-    program = load_text(text, edition="2028").program
-    asgi = AsgiApp(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    asgi = AsgiApp(compile_text(text, edition="2028"))
     file = {"name": "a", "content_type": "a/b", "content": bytes(range(256)) * 4_000}
 
     async def exchange():

@@ -8,14 +8,11 @@ from functools import cache
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import SomaError, StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor import call_queue
 from somart.core.http.messages.limits import ServeLimits
 from tests.runtime.http.serve_cells import Harness, run, serving
+from tests.support.programs import compile_text
 
 SOURCE = """cell App {
     memory { n: Map<String, Int> [persistent] }
@@ -27,8 +24,7 @@ SOURCE = """cell App {
 
 @cache
 def program():
-    loaded = load_text(SOURCE, "app.cell", edition=LATEST)
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(SOURCE)
 
 
 class SlowDisk(StandaloneEngine):

@@ -11,9 +11,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.base.editions import LATEST
@@ -22,6 +20,7 @@ from somart.core.jobs.timers import RUN, apply_decision, schedule_of
 from somart.core.operations.access_log import LogFile, ServerLog
 from somart.core.operations.log_format import JSON, split_level
 from tests.runtime.http.serve_cells import Shop, run, serving
+from tests.support.programs import compile_program
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -101,7 +100,7 @@ def test_handler_output_and_timer_errors_name_their_source() -> None:
         [timer] = schedule_of(app).timers
         await apply_decision(app, timer, RUN, log.error)
 
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     with App(spec) as app, redirect_stdout(log.output(out)):
         trio.run(test, app)
     records = [json.loads(line) for line in out.getvalue().splitlines()]

@@ -9,12 +9,10 @@ import pytest
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import validate
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import ProgramSpec
-from somart.core.base.editions import LATEST
 from tests.runtime.http.serve_cells import run, serving
+from tests.support.programs import compile_text
 
 SHOP = """
 cell Shop {
@@ -37,11 +35,7 @@ cell type Order { id: String  amount: Float  note: String?  lines: List<Line>? }
 
 
 def compiled(source: str, docs: bool = True) -> ProgramSpec:
-    program = load_text(source, edition=LATEST).program
-    assert program is not None
-    return load_in_memory(
-        generate(program, Manifest(serve=ServeSection(docs=docs)), runtime="somart")
-    )
+    return compile_text(source, manifest=Manifest(serve=ServeSection(docs=docs)))
 
 
 def document_of(source: str) -> dict[str, Any]:

@@ -10,14 +10,12 @@ from typing import Any
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.servers.application import SiteOptions
 from somart.core.jobs.dispatcher import JobDispatcher
 from tests.runtime.http.serve_cells import Client, Harness, run, serving
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell Till {
@@ -63,9 +61,7 @@ class Desk:
 @pytest.fixture
 def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
     """Return a function that runs a test against a server that dispatches jobs."""
-    loaded = load_text(SOURCE, "till.cell", edition=None)
-    assert loaded.program is not None, loaded.diagnostics
-    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    spec = compile_text(SOURCE, path="till.cell", edition=None)
     made = {"ann": new_key("ann", ("operator",)), "bob": new_key("bob", ("clerk",))}
     (tmp_path / "keys").write_text("".join(f"{key.line()}\n" for _, key in made.values()))
     auth = {"keys": f"file:{tmp_path / 'keys'}"}

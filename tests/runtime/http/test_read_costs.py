@@ -9,15 +9,13 @@ from functools import cache
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.errors import READ_LIMIT
 from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from tests.runtime.http.serve_cells import run, serving
+from tests.support.programs import compile_text
 
 SOURCE = """
 cell Shop {
@@ -37,8 +35,7 @@ cell Shop {
 @cache
 def program():
     manifest = Manifest(serve=ServeSection(max_rows_read=20))
-    loaded = load_text(SOURCE, "shop.cell", edition=LATEST).program
-    return load_in_memory(generate(loaded, manifest, runtime="somart"))
+    return compile_text(SOURCE, path="shop.cell", manifest=manifest)
 
 
 @pytest.mark.parametrize(
@@ -91,8 +88,7 @@ def test_the_log_counts_the_reads_of_downloads():
         on table() [GET "/rows"] { rows.values |> stream_csv() }
         on file() [GET "/file"] { send_file(files["a"] ?? fail(404, "none")) }
     }"""
-    loaded = load_text(source, "shop.cell", edition=LATEST).program
-    spec, out = load_in_memory(generate(loaded, Manifest(), runtime="somart")), io.StringIO()
+    spec, out = compile_text(source, path="shop.cell"), io.StringIO()
 
     async def test():
         async with serving(SiteOptions(), program=spec, log=ServerLog(stream=out)) as server:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.postgres.node_processes import wait_until
 from tests.runtime.http.drive_nodes import (
     ANN,
     LARGE,
@@ -17,6 +16,7 @@ from tests.runtime.http.drive_nodes import (
     backend,
     start,
 )
+from tests.support.postgres import wait_until
 
 __all__ = ["backend", "start"]  # fixtures
 

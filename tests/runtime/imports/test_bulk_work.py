@@ -9,7 +9,8 @@ import pytest
 from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
-from tests.backends.postgres.node_processes import NodeProcess, wait_until
+from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.postgres import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from somac.check import check
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.http.routes.response_builder import reply
+from tests.support.programs import compile_text
 
 
 def codes(text: str, edition: str | None = LATEST) -> list[str]:
@@ -24,9 +23,7 @@ def codes(text: str, edition: str | None = LATEST) -> list[str]:
 
 def app_of(text: str, folder: str | None = None, edition: str | None = LATEST) -> App:
     """Return an app for the program, on a data directory or with empty memory."""
-    program = load_text(text, edition=edition).program
-    assert program is not None
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(text, edition=edition)
     return App(spec, StandaloneEngine(folder))
 
 

@@ -10,10 +10,9 @@ import pytest
 
 from somac.check.passes import check
 from somac.cli.pipeline.compile_pipeline import read
-from somac.codegen import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_program
 
 HANDLERS = """
     on put(id: String, user: Map) { users.set(id, user) }
@@ -88,7 +87,7 @@ def errors_of(source, edition=LATEST):
 @cache
 def spec_of(source, edition=LATEST):
     unit = loaded(source, edition)
-    return load_in_memory(generate(unit.program, unit.manifest, runtime="somart"))
+    return compile_program(unit.program, unit.manifest)
 
 
 def digest_of(source):

@@ -8,11 +8,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App
+from tests.support.programs import compile_file
 
 _NUMBERS = itertools.count(1)
 
@@ -32,9 +30,7 @@ def opened_in(folder: Path) -> Iterator[Open]:
         (folder / f"{name}.py").write_text(python, "utf-8")
         source = folder / f"{name}.cell"
         source.write_text(text.replace("MODULE", name), "utf-8")
-        loaded = load(str(source))
-        assert loaded.program is not None, loaded.diagnostics
-        spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+        spec = compile_file(source)
         apps.append(App(spec, StandaloneEngine(data)))
         return apps[-1]
 

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 import trio
 
-from somac.cli import run_command
 from somac.resolve.code.python_modules import find_module
 from somart.core.errors import SomaError
 from somart.core.txn.replay_recording import Recording
 from tests.runtime.python.python_programs import Open
+from tests.support.programs import build_package
 
 ECHO = """
 def echo(value):
@@ -242,7 +242,7 @@ def test_a_package_includes_its_python_modules(tmp_path: Path) -> None:
     text = 'cell A { on f(x: Int) -> Int [python("words:f"), process] }'
     (tmp_path / "shop.cell").write_text(text)
     (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n[python]\nrequires = ["six"]\n')
-    assert run_command(["build", str(tmp_path / "shop.cell"), "-o", str(tmp_path / "out")]) == 0
+    build_package(tmp_path / "shop.cell", tmp_path / "out")
     project = tomllib.loads((tmp_path / "out" / "pyproject.toml").read_text())
     assert project["project"]["dependencies"][-1] == "six"
     assert "shop/python/more.py" in project["tool"]["hatch"]["build"]["only-include"]

@@ -7,7 +7,6 @@ import tomllib
 import pytest
 import trio
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
@@ -19,6 +18,7 @@ from somart.core.storage.value_codec import encode
 from somart.data_commands.evaluation import evaluate
 from somart.data_commands.row_import import import_rows
 from tests.runtime.rules.rule_backends import BACKENDS
+from tests.support.programs import compile_program
 
 SHOP = """
 cell type Order { paid: Int, refunded: Int, note: String = "" }
@@ -206,7 +206,7 @@ def with_manifest(monkeypatch):
     def compiled(source, edition):
         program = load_text(source, edition=edition).program
         manifest = Manifest(verify=tomllib.loads(PROPERTIES))
-        return load_in_memory(generate(program, manifest, runtime="somart"))
+        return compile_program(program, manifest)
 
     monkeypatch.setattr("tests.runtime.rules.rule_backends.compiled", compiled)
 

@@ -5,12 +5,11 @@ from dataclasses import replace
 from functools import cache
 
 from somac.check.storage.former_names import former_name_errors
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
 from somart.core.schema.start import check_schema_blocking
+from tests.support.programs import compile_program
 
 
 @cache
@@ -19,7 +18,7 @@ def compiled(text, edition=LATEST):
     assert not loaded.diagnostics, loaded.diagnostics
     program = replace(loaded.program, edition=edition, analyses={})
     assert not list(former_name_errors(program))
-    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+    return compile_program(program)
 
 
 @contextmanager

@@ -4,15 +4,14 @@ from functools import cache
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.frontend.catalogue.builtins import BUILTINS, Effect, Items, items_of, parse_row
 from somac.frontend.expansion.constant_evaluator import NotConstant, evaluate
 from somac.frontend.program import handlers_of
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App
 from somart.core.model import row_expression
 from somart.core.values import type_name
+from tests.support.programs import compile_program, compile_text
 
 ROWS = "[{ a: 2, b: 5 }, { a: 1, b: 6 }, { a: 3, b: 6 }]"
 NUMBERS = "[14, 17, 14, 15]"
@@ -93,7 +92,7 @@ CALLS = [(name, args) for name, calls in ARGUMENTS.items() for args in calls]
 def program_and_app():
     handlers = (f"on call{at}() {{ {name}({args}) }}" for at, (name, args) in enumerate(CALLS))
     program = load_text("cell A {\n" + "\n".join(handlers) + "\n}", edition="2028").program
-    return program, App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    return program, App(compile_program(program))
 
 
 def call_and_result(name, args):
@@ -159,8 +158,7 @@ def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(ed
                 [x, from_json("{{}}", R{at}).x, S{at}, C{at}]
             }}
         }}""" for at, call in enumerate(constants))
-    program = load_text(source, edition=edition).program
-    app = App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    app = App(compile_text(source, edition=edition))
     for at, call in enumerate(constants):
         *defaults, constant = map(repr, app.call(f"A{at}", "given"))
         assert defaults == [constant] * 3, call

@@ -9,16 +9,13 @@ import pytest
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App, SomaError, std
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from somart.core.values import Lambda
 from somart.http_client.response_body import BodyTooLarge
 from somart.http_client.stream_parsers import EventParser, LineParser
 from tests.runtime.std.http_provider import attempt_of, no_proxy, provider, serving
+from tests.support.programs import compile_text
 
 __all__ = ["no_proxy"]  # fixtures
 
@@ -190,8 +187,7 @@ def test_a_transaction_lets_others_run_while_it_waits_for_a_line():
         }
         on size() { lines.len }
     }"""
-    program = load_text(source, "feed.cell", edition=LATEST).program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(source, path="feed.cell")
 
     async def main():
         async def serve(stream):

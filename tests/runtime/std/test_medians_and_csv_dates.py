@@ -5,13 +5,10 @@ import statistics
 
 import pytest
 
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
+from tests.support.programs import compile_text
 
 PROGRAM = """cell type Sale { shop: String, buyer: String?, cents: Int?, price: Decimal }
 cell type Visit { day: Date, at: DateTime? }
@@ -34,8 +31,7 @@ cell Shop {
 
 @pytest.fixture
 def app():
-    program = load_text(PROGRAM, "shop.cell", edition="2028").program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
     with App(spec, StandaloneEngine()) as running:
         yield running
 

@@ -6,13 +6,14 @@ import random
 import pytest
 
 from somac.check import check
-from somac.codegen import generate, load_in_memory
+from somac.codegen import generate
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.resolve.code.name_resolution import resolve
 from somac.resolve.stored.meaning import condition_digest
 from somart import App
 from tests.runtime.validation.wire_programs import Service
+from tests.support.programs import compile_text
 
 CONSTANTS = [
     ("Date", 'date("2000-01-01")'),
@@ -222,8 +223,7 @@ def test_a_negative_decimal_keeps_its_digits():
 def test_a_default_follows_the_edition(edition, value):
     source = f"""{SHARED}const C = {value}
         cell A {{ on given(x: Any = C) {{ [x, C] }} }}"""
-    program = load_text(source, edition=edition).program
-    app = App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    app = App(compile_text(source, edition=edition))
     default, constant = app.call("A", "given")
     assert repr(default) == repr(constant)
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import importlib
-import sys
 import time
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -14,6 +13,7 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.processes import Cluster, build, until
+from tests.support.programs import imported_package
 
 pytestmark = pytest.mark.slow
 
@@ -57,11 +57,9 @@ def node(tmp_path_factory):
 
 
 @pytest.fixture
-def client(node, monkeypatch):
-    monkeypatch.syspath_prepend(node.package)
-    yield importlib.import_module("nodes.client")
-    for name in [name for name in sys.modules if name.partition(".")[0] == "nodes"]:
-        del sys.modules[name]
+def client(node):
+    with imported_package(node.package, "nodes.client") as module:
+        yield module
 
 
 def test_the_client_sends_and_receives_python_objects(node, client):

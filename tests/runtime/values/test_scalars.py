@@ -8,7 +8,6 @@ import jsonschema
 import pytest
 
 from somac.check import check
-from somac.codegen import generate, load_in_memory
 from somac.explore.model.trace_step import nth_uuid
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -21,6 +20,7 @@ from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values.json_codec import to_json
 from somart.core.values.scalars import JSON_NATIVE, SCALARS
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
+from tests.support.programs import compile_program
 
 SOURCE = """cell type Row { id: Int, item: SCALAR }
 cell A {
@@ -45,9 +45,7 @@ def program(scalar):
 
 @pytest.fixture(scope="module")
 def app(program):
-    with App(
-        load_in_memory(generate(program, Manifest(), runtime="somart")), StandaloneEngine()
-    ) as app:
+    with App(compile_program(program), StandaloneEngine()) as app:
         yield app
 
 

@@ -1,14 +1,12 @@
 """The Conduit example: its checks, and its API as a built package under ASGI."""
 
-import importlib
-import sys
-
 import httpx
 import pytest
 import trio
 
 from somac.cli import run_command
 from tests.support.paths import ROOT
+from tests.support.programs import build_package, imported_package
 
 FOLDER = ROOT / "examples" / "conduit"
 MAIN = str(FOLDER / "main.cell")
@@ -34,16 +32,12 @@ def test_conduit_is_formatted_and_passes_its_checks(capsys):
 
 @pytest.mark.slow
 def test_the_built_package_serves_the_api(tmp_path, monkeypatch):
-    assert run_command(["build", MAIN, "-o", "dist"]) == 0
+    build_package(MAIN, "dist")
     assert "PyJWT" in (tmp_path / "dist" / "pyproject.toml").read_text("utf-8")
-    monkeypatch.syspath_prepend(tmp_path / "dist")
     monkeypatch.setenv("CONDUIT_SECRET", "s" * 32)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
-    try:
-        trio.run(use_api, importlib.import_module("main").asgi)
-    finally:
-        for name in [name for name in sys.modules if name.partition(".")[0] == "main"]:
-            del sys.modules[name]
+    with imported_package(tmp_path / "dist", "main") as package:
+        trio.run(use_api, package.asgi)
 
 
 async def use_api(application):

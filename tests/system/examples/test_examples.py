@@ -12,6 +12,7 @@ import pytest
 from somac.cli import run_command
 from somac.frontend.editions import edition_of
 from tests.support.paths import ROOT
+from tests.support.programs import build_package
 from tests.support.soak_cases import ci_keeps
 
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
@@ -123,7 +124,7 @@ def test_the_example_package_passes_linters(name: str, tmp_path: Path, mypy_cach
     Two packages are checked with their runtime: one with cluster support and one without.
     """
     dist = tmp_path / "dist"
-    assert run_command(["build", app(name), "-o", str(dist)]) == 0
+    build_package(app(name), dist)
     tools = [["ruff", "check", "."], ["black", "--check", "-q", "."]]
     if name in ("pricing", "../tests/programs/inventory"):
         tools.append(["mypy", "--strict", "--cache-dir", mypy_cache, "-p", "app"])

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from somac import __version__
-from somac.cli import run_command
 from tests.support.paths import ROOT, TESTS
+from tests.support.programs import build_package
 
 GOLDEN = TESTS / "golden"
 NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders"]
@@ -42,7 +42,7 @@ def own_files(dist: Path) -> dict[str, str]:
 @pytest.mark.parametrize("name", NAMES)
 def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
     source = source_of(name)
-    assert run_command(["build", str(source), "-o", str(tmp_path / "dist")]) == 0
+    build_package(source, tmp_path / "dist")
     files = {
         path: text.replace(f"somac {__version__}", "somac VERSION")
         for path, text in own_files(tmp_path / "dist").items()

@@ -12,12 +12,12 @@ from functools import lru_cache
 import pytest
 
 from somac.check import check as check_program
-from somac.codegen import generate, load_in_memory
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.sim.failure_minimizer import ddmin
+from tests.support.programs import compile_program
 from tests.system.model.features.base import Mismatch
 from tests.system.model.features.slots import VERSIONS
 from tests.system.model.history_recorder import History
@@ -46,7 +46,7 @@ def _compile(source, edition):
         one for one in check_program(loaded.program, Manifest()) if one.severity is Severity.ERROR
     ]
     assert not errors, f"{errors}\n{source}"
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_program(loaded.program)
 
 
 class _Interrupted(BaseException):

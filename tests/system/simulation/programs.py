@@ -6,11 +6,11 @@ from functools import cache
 from pathlib import Path
 
 from somac.cli.verify_commands.simulate import entry_points
-from somac.codegen import generate, load_in_memory
 from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.txn.program import ProgramSpec
 from somart.sim.random_clients import EntryPoint
+from tests.support.programs import compile_program
 
 FOLDER = Path(__file__).parent / "cells"
 
@@ -26,5 +26,5 @@ def compiled(path: Path) -> tuple[ProgramSpec, tuple[EntryPoint, ...]]:
     loaded = load(str(path))
     assert loaded.program is not None, loaded.diagnostics
     manifest, _ = load_manifest(str(path))
-    spec = load_in_memory(generate(loaded.program, manifest, runtime="somart"))
+    spec = compile_program(loaded.program, manifest)
     return spec, entry_points(loaded.program, spec)

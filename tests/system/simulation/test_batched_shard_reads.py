@@ -2,10 +2,9 @@
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.load import load_text
-from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
+from tests.support.programs import compile_program
 from tests.system.simulation.scripted import Stage
 
 SOURCE = """cell Orders {
@@ -41,4 +40,4 @@ def test_only_causal_reads_stay_in_sequence(level):
         assert min(trips) > 10 if level == "causal" else max(trips) <= 2, trips
 
     program = load_text(SOURCE.replace("LEVEL", level), "orders.cell", edition=LATEST).program
-    Stage(load_in_memory(generate(program, Manifest(), runtime="somart")), 3, 1).direct(script)
+    Stage(compile_program(program), 3, 1).direct(script)

@@ -9,15 +9,12 @@ from shutil import copytree
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart.cluster.data_preflight import DataPreflight
 from somart.cluster.engine import ClusterEngine
 from somart.core.backends.sqlite.database import Database
 from somart.core.backends.sqlite.disk_health import storage_error
-from somart.core.base.editions import LATEST
 from somart.sim import cluster_node
+from tests.support.programs import compile_text
 from tests.system.simulation.index_audit import (
     drop_stored_indexes,
     finish_indexes,
@@ -47,9 +44,7 @@ KEYS = [f"k{number}" for number in range(12)]
 @cache
 def shop(consistency, properties):
     text = TEXT.replace("CONSISTENCY", consistency).replace(" PROPERTIES", properties)
-    return load_in_memory(
-        generate(load_text(text, "a.cell", edition=LATEST).program, Manifest(), runtime="somart")
-    )
+    return compile_text(text, path="a.cell")
 
 
 class Cluster(Stage):

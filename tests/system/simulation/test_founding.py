@@ -12,13 +12,13 @@ from itertools import permutations
 
 import pytest
 
-from somac.codegen import generate, load_in_memory
 from somac.deploy import deployment_spec, files_for
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.cluster.membership.seed_survey import undecided_seeds
 from somart.core.base.editions import LATEST
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.support.programs import compile_program
 from tests.system.simulation.scripted import Stage
 
 pytestmark = pytest.mark.slow
@@ -39,7 +39,7 @@ def deployment(platform, consistency):
     program = load_text(PROGRAM.replace("LEVEL", consistency), "app.cell", edition=LATEST).program
     files = files_for(platform, deployment_spec(program, Manifest(), "app", "app.cell"))
     (seeds,) = re.findall(r"SOMA_SEEDS(?::|\s+value:) (\S+)", files[f"{platform}.yaml"])
-    return load_in_memory(generate(program, Manifest(), runtime="somart")), seeds.split(",")
+    return compile_program(program), seeds.split(",")
 
 
 class SeededStage(Stage):

@@ -13,12 +13,8 @@ import somart.std
 import trio
 import trio.testing
 
-from somac.codegen import generate, load_in_memory
-from somac.load import load_text
-from somac.manifest import Manifest
 from somart import App
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs import dispatcher
 from somart.core.jobs.dispatcher import JobDispatcher
@@ -28,6 +24,7 @@ from somart.core.txn.outbox.job_order import JobSequencer
 from somart.core.txn.outbox.job_ranks import POSITION
 from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
+from tests.support.programs import compile_text
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 from tests.system.simulation.scripted import Stage
@@ -66,9 +63,7 @@ cell B {
 
 @cache
 def program(scale=""):
-    loaded = load_text(PROGRAM.replace("SCALE", scale), "app.cell", edition=LATEST)
-    assert loaded.program is not None, loaded.diagnostics
-    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    return compile_text(PROGRAM.replace("SCALE", scale))
 
 
 class Receiver:

@@ -12,14 +12,13 @@ from tempfile import TemporaryDirectory
 
 from somac.check import check
 from somac.cli import run_command
-from somac.codegen.generate import generate
-from somac.codegen.in_memory import load_in_memory
 from somac.frontend.base.limits import UNION_MEMBERS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
+from tests.support.programs import compile_program
 from tests.system.model.laws.value_types import DECLARATIONS, TYPES, expression_of
 
 _OF_ROWS = (
@@ -198,7 +197,7 @@ def _checked(source):
 
 
 def _outcomes(program, numbers):
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_program(program)
     app = App(spec, StandaloneEngine(None))
     return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
 
