@@ -13,7 +13,7 @@ from somart.core.schema.scale_changes import STOP
 from somart.core.txn.program import ProgramSpec
 from somart.core.txn.sessions import issues_credentials
 
-from .findings import MigrationFinding, Versions, warning
+from .findings import Caveat, MigrationFinding, Versions, warning
 
 SIGN_IN_AGAIN = "users must sign in again"
 _KEEP_CLAIMS = (
@@ -116,7 +116,9 @@ def has_guards(spec: ProgramSpec) -> bool:
 def session_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the changes of `Claims` by which one version rejects the logins of the other."""
     old, new = versions.old, versions.new
+    caveat: Caveat | None = None
     if changes := session_changes(old, new):
+        caveat = "sign in again"
         text, way_out = "the claims of existing sessions and tokens do not fit:", SIGN_IN_AGAIN
     elif changes := session_changes(new, old):
         text, way_out = "the claims of new sessions may not fit old nodes, for which", STOP
@@ -124,7 +126,7 @@ def session_findings(versions: Versions) -> Iterator[MigrationFinding]:
         return
     text += " " + "; ".join(change.text for change in changes)
     if issues_credentials(versions.spec) and not all(change.is_legacy for change in changes):
-        yield MigrationFinding("stop", text, f"{way_out}, or {_KEEP_CLAIMS}")
+        yield MigrationFinding("stop", text, f"{way_out}, or {_KEEP_CLAIMS}", caveat=caveat)
     else:
         yield warning(text, "a token or key whose claims do not fit gets status 401")
 

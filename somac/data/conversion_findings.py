@@ -18,7 +18,6 @@ from somart.core.txn.cell import Cell
 
 from .findings import (
     DEPENDS_ON_DATA,
-    NO_OLD_FORM,
     NOT_READY,
     MigrationFinding,
     Versions,
@@ -42,7 +41,9 @@ def migration_findings(versions: Versions) -> Iterator[MigrationFinding]:
             text = (
                 f"migration {own + 1} of '{cell.soma_name}' prevents a rollback once it has started"
             )
-            yield MigrationFinding("adds", text, f"{DEPENDS_ON_DATA} whether it has")
+            yield MigrationFinding(
+                "adds", text, f"{DEPENDS_ON_DATA} whether it has", caveat="depends on data"
+            )
             done = own
         fences[cell.soma_path] = Fence(done, done, done)
         applied = {str(x.number): x.digests for x in before if x.number <= done}
@@ -77,7 +78,9 @@ def _pending_findings(
             and not migration.skip_rules
         ):
             hint = f"{DEPENDS_ON_DATA} whether one does"
-            yield MigrationFinding("adds", f"{title} stops if a row violates a rule", hint)
+            yield MigrationFinding(
+                "adds", f"{title} stops if a row violates a rule", hint, caveat="depends on data"
+            )
 
 
 def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
@@ -177,7 +180,7 @@ def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[Migratio
     """Yield a finding if held migrations would keep the new nodes from becoming ready."""
     if obstacle := readiness_obstacle(cell, held):
         text, _, hint = obstacle.partition(": ")
-        yield MigrationFinding("stop", f"{NOT_READY}, because {text}", hint)
+        yield MigrationFinding("stop", f"{NOT_READY}, because {text}", hint, caveat="not ready")
 
 
 def _has_later_values(types: StoredTypes, step: ConversionSpec) -> bool:
@@ -194,7 +197,9 @@ def rollout_finding(
         text = f"{title} runs once the old nodes have stopped, before the new ones serve"
         if all(step.kind == "jobs" for step in migration.rewrites):
             text += ", since its jobs are cancelled, or enqueued under another `consistency`"
-        return MigrationFinding("stop", text, f"{DEPENDS_ON_DATA} whether every row converts")
+        return MigrationFinding(
+            "stop", text, f"{DEPENDS_ON_DATA} whether every row converts", caveat="depends on data"
+        )
     if migration.superseded_by:
         successor = "it" if migration.superseded_by == title else migration.superseded_by
         text = (
@@ -212,10 +217,15 @@ def rollout_finding(
         for step in migration.conversions
     )
     effect = "gets status 422" if is_held else "gets status 503 until the deploy is complete"
-    hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
+    hint = f"a write that has no exact old form {effect}" if is_partial else ""
     if migration.backfills and not hint:
         hint = "until its backfill is done, handlers also see rows that it has not reached"
     text = f"{title} will run"
     if is_held:
         text += " once [hold] is removed"
-    return MigrationFinding("adds", f"{text}; after that, there is no rollback", hint)
+    return MigrationFinding(
+        "adds",
+        f"{text}; after that, there is no rollback",
+        hint,
+        caveat="no old form" if is_partial else None,
+    )

@@ -138,7 +138,7 @@ class DataCheck:
             if difference.stops_runs:
                 finding = replace(finding, hint=finding.hint + await self._run_ids(counted))
             elif is_kept and difference.harm in (ORPHANS, DEFAULTS):
-                finding = replace(finding, weight="adds", hint=KEPT)
+                finding = replace(finding, weight="adds", hint=KEPT, caveat=None)
             yield finding
 
     async def _violating_jobs(self, old: Schema) -> list[MigrationFinding]:
@@ -330,7 +330,7 @@ class DataCheck:
         is_mistyped = any(isinstance(x, TypeCheck) and x.has_other_types for x in constraint.checks)
         if (self._is_rollback or constraint in self._tolerated) and not is_mistyped:
             hint = f"{REVIEW}: these rows of another version stay usable; correct them later"
-            return MigrationFinding("adds", text, hint, rows=count or None)
+            return MigrationFinding("adds", text, hint, rows=count or None, caveat="review")
         return MigrationFinding("breaks", text, hint, rows=count or None)
 
 

@@ -24,10 +24,10 @@ Declared = StoredRecord | StoredSum
 def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
     """Return a declaration for a difference, or else a migration, or "" if neither helps."""
     table = old.tables[difference.table]
-    if difference.line or not (advised := re.search("`(migrate N.*?)`", difference.advice)):
+    if difference.line or not difference.migration:
         return difference.line
-    if table.kind != SLOT or "convert keys " in advised[1]:
-        return advised[1]
+    if table.kind != SLOT or difference.converts_keys:
+        return difference.migration
     if difference.table not in new.tables:
         return drop_line(difference.table, table)
     row = parse_type(table.constrained or table.type).row

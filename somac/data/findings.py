@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 from somart.core.schema.comparison import is_validated_later
-from somart.core.schema.difference import CONTINUES, Difference
+from somart.core.schema.difference import CONTINUES, Difference, is_renaming
 from somart.core.schema.file_changes import MISPLACES_FILES
 from somart.core.schema.model import Schema
 from somart.core.schema.scale_changes import STOP
@@ -23,15 +23,19 @@ if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
+Caveat = Literal["depends on data", "no old form", "not ready", "review", "sign in again"]
+"""How a finding qualifies the report's conclusion.
+
+* "depends on data": it may prevent the start although the sources are compatible.
+* "no old form": a migration's way back may not cover every value.
+* "not ready": stopping all nodes does not settle it.
+* "review": it is a warning.
+* "sign in again": existing sessions and tokens become invalid.
+"""
 
 DEPENDS_ON_DATA = "only a dry run can tell"
-"""Begins the hint of a finding that may prevent the start although the sources are compatible."""
-NO_OLD_FORM = "a write that has no exact old form"
-"""Begins the hint of a migration whose way back may not cover every value."""
 NOT_READY = "new nodes will not be ready"
-"""Begins the text of a finding that stopping all nodes does not settle."""
 REVIEW = "check this before the deploy"
-"""Begins the hint of a finding that is a warning."""
 
 VALIDATED = f"{DEPENDS_ON_DATA} whether stored rows violate it; old nodes do not enforce it"
 
@@ -66,16 +70,28 @@ class MigrationFinding:
     hint: str = ""
     draft: str = ""
     rows: int | None = None
+    caveat: Caveat | None = None
+    suggests_renaming: bool = False
+
+    def as_json(self) -> dict[str, object]:
+        """Return the finding as `soma migrate --json` prints it."""
+        return {
+            "weight": self.weight,
+            "text": self.text,
+            "hint": self.hint,
+            "draft": self.draft,
+            "rows": self.rows,
+        }
 
     @property
     def is_warning(self) -> bool:
         """Whether the user has to decide if it matters."""
-        return self.hint.startswith(REVIEW)
+        return self.caveat == "review"
 
 
 def warning(text: str, advice: str) -> MigrationFinding:
     """Return a finding that the user has to review."""
-    return MigrationFinding("adds", text, f"{REVIEW}; {advice}")
+    return MigrationFinding("adds", text, f"{REVIEW}; {advice}", caveat="review")
 
 
 NOTHING_COMPARED = warning(
@@ -90,16 +106,21 @@ def finding_of(
     """Return a difference of schemas as a finding."""
     if change.harm == CONTINUES:
         hint = change.advice and f"{REVIEW}; {change.advice}"
-        return MigrationFinding("adds", change.text, hint, rows=rows)
+        return MigrationFinding(
+            "adds", change.text, hint, rows=rows, caveat="review" if hint else None
+        )
     if change.harm == WIDENS:
         return MigrationFinding("stop", f"{change.text}, which old nodes cannot read", STOP)
     if rows is None and is_validated_later(old, change):
-        return MigrationFinding("adds", change.text, VALIDATED)
+        return MigrationFinding("adds", change.text, VALIDATED, caveat="depends on data")
     draft = draft_of(old, new, change)
     if (change.is_legacy or change.harm in MISPLACES_FILES) and rows is None:
         hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {change.remedy}"
-        return MigrationFinding("adds", change.text, hint, draft)
-    return MigrationFinding("breaks", change.text, change.remedy, draft, rows)
+        return MigrationFinding("adds", change.text, hint, draft, caveat="depends on data")
+    renames = is_renaming(change.line) or is_renaming(change.advised)
+    return MigrationFinding(
+        "breaks", change.text, change.remedy, draft, rows, suggests_renaming=renames
+    )
 
 
 def version_finding(message: str) -> MigrationFinding:

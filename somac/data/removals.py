@@ -40,7 +40,12 @@ class Removal(NamedTuple):
     def finding(self) -> MigrationFinding:
         """What a comparison of sources says about it, once it is acknowledged."""
         hint = f"{DEPENDS_ON_DATA} whether it has left rows, which prevent the start"
-        return MigrationFinding("adds", f"{self} is removed, as the schema file acknowledges", hint)
+        return MigrationFinding(
+            "adds",
+            f"{self} is removed, as the schema file acknowledges",
+            hint,
+            caveat="depends on data",
+        )
 
 
 def machine_name(table: str) -> str:

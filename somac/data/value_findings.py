@@ -64,14 +64,16 @@ def _rollback_finding(old: Schema, new: Schema, change: Difference) -> Migration
     if allows_rollback(change):
         return MigrationFinding("adds", change.text, KEPT)
     hint = f"{DEPENDS_ON_DATA} whether such a value is stored, which prevents the rollback"
-    return MigrationFinding("adds" if change.harm in RARE else "stop", change.text, hint)
+    return MigrationFinding(
+        "adds" if change.harm in RARE else "stop", change.text, hint, caveat="depends on data"
+    )
 
 
 def _proof_warnings(spec: ProgramSpec) -> Iterator[MigrationFinding]:
     hint = f"{REVIEW}: `soma migrate DATA NEW.cell` tests what it assumes on the stored runs"
     for rule in (rule for cell in spec.all_cells for rule in cell.soma_rules if not rule.enforced):
         text = f"the proof of {rule.title} may assume that every run has passed the new code"
-        yield MigrationFinding("adds", text, hint)
+        yield MigrationFinding("adds", text, hint, caveat="review")
 
 
 def unreadable_findings(versions: Versions) -> Iterator[MigrationFinding]:
@@ -104,7 +106,9 @@ def constraint_findings(versions: Versions) -> Iterator[MigrationFinding]:
     shared = (name for name, table in old.tables.items() if table.kept and name in new.tables)
     gained = (title for name in shared for title in new.tables[name].gained(old.tables[name]))
     for title in dict.fromkeys(gained):
-        yield MigrationFinding("adds", f"{title} is new or changed", VALIDATED)
+        yield MigrationFinding(
+            "adds", f"{title} is new or changed", VALIDATED, caveat="depends on data"
+        )
 
 
 def job_findings(versions: Versions) -> Iterator[MigrationFinding]:

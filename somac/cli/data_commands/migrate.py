@@ -124,12 +124,7 @@ def compare_units(
         return Report(findings, plan)
     if is_unmerged:
         findings = [
-            (
-                replace(x, hint=_UNMERGED, draft="")
-                if x.weight == "breaks" and "[was " in x.hint
-                else x
-            )
-            for x in findings
+            (replace(x, hint=_UNMERGED, draft="") if x.suggests_renaming else x) for x in findings
         ]
     elif len(acknowledged) < len(removals):
         print_stderr("~ `soma migrate --write OLD` acknowledges removed jobs, workflows and states")
@@ -162,7 +157,7 @@ def _show(report: Report, form: Form, is_source: bool) -> None:
     findings, plan = report
     if form == "json":
         members = {
-            "findings": [asdict(finding) for finding in findings],
+            "findings": [finding.as_json() for finding in findings],
             "rolling": all(finding.weight == "adds" for finding in findings) if is_source else None,
             "plan": plan and asdict(plan),
         }
@@ -236,7 +231,7 @@ def _dry_run(check: DataCheck) -> Report:
     """Report on the rows. Of the declarations, show only what the plan does not summarize."""
     import trio
 
-    from ...data.access_findings import SIGN_IN_AGAIN, has_guards
+    from ...data.access_findings import has_guards
     from ...data.background_findings import reads_job_results
     from ...data.deploy_plan import plan_of
     from ...data.migration_check import findings_of
@@ -247,7 +242,7 @@ def _dry_run(check: DataCheck) -> Report:
     plan = None if _breaks(findings) else plan_of(deployed, versions, [*findings, *declared])
     if has_guards(versions.spec) or reads_job_results(versions.spec):
         print_stderr("~ guards and the results of jobs are compared only between two sources")
-    shown = (x for x in declared if x.is_warning or x.hint.startswith(SIGN_IN_AGAIN))
+    shown = (x for x in declared if x.is_warning or x.caveat == "sign in again")
     return Report([*findings, *shown], plan)
 
 
@@ -308,8 +303,10 @@ def _print_plan(plan: DeployPlan) -> None:
 
 
 def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
+    from somart.core.schema.difference import has_migration
+
     from ...data.access_findings import SIGN_IN_AGAIN
-    from ...data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, NOTHING_COMPARED
+    from ...data.findings import NOT_READY, NOTHING_COMPARED
     from ...frontend.linking.migration_files import as_written
 
     for finding in findings:
@@ -326,19 +323,20 @@ def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compat
         print_stdout(
             f"not compatible: {number} {'change breaks' if number == 1 else 'changes break'} data"
         )
-        if any("migrate N {" in finding.draft for finding in findings):
+        if any(has_migration(finding.draft) for finding in findings):
             print_stderr("~ `soma migrate --write` writes the missing migrations")
         return
-    if any(finding.text.startswith(NOT_READY) for finding in findings):
+    caveats = {finding.caveat for finding in findings}
+    if "not ready" in caveats:
         compatible = f"the data fits, but {NOT_READY}"
     elif "stop" in weights:
         compatible = "compatible, but no rolling upgrade: stop all nodes first"
-    elif any(finding.hint.startswith(NO_OLD_FORM) for finding in findings):
+    elif "no old form" in caveats:
         compatible += ", as long as every written value has an exact old form"
-    if any(finding.hint.startswith(SIGN_IN_AGAIN) for finding in findings):
+    if "sign in again" in caveats:
         compatible += f", and {SIGN_IN_AGAIN}"
     if any(finding.is_warning for finding in findings):
         compatible += ", unless a warning above applies"
-    if any(finding.hint.startswith(DEPENDS_ON_DATA) for finding in findings):
+    if "depends on data" in caveats:
         compatible += " (confirm with `soma migrate DATA NEW.cell`)"
     print_stdout(compatible)

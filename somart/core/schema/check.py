@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
@@ -67,7 +66,7 @@ class SchemaMismatch(SomaError):
     def __init__(self, findings: list[Finding]) -> None:
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh archives the stored data"
-        if re.search(r"migrate N \{ (?!convert workflow)", lines):  # that one is written by hand
+        if any(finding.difference.has_generated_migration for finding in findings):
             lines += (
                 "\n`soma migrate --write` writes the missing migrations; if it finds none, as after"
                 " `git revert`, pass it the data: `soma migrate --write .soma_data`"

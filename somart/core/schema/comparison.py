@@ -123,22 +123,28 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     added = [table for key, table in new.tables.items() if key not in old.tables]
     heirs = [table for table in added if table.kind == before.kind]
     heir = max(heirs, key=partial(_likeness, before), default=None)
-    line, text = "", f"{before} was removed"
+    text = f"{before} was removed"
+    line = advised = ""
     if before.kind == JOBS:
         text = f"cell '{before.cell_name}' no longer enqueues jobs"
         advice = (
             "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
         )
     elif is_generated(before.name):
-        advice = "let its runs finish first. A renamed workflow needs `[was old_name]`"
-        return Difference(name, ORPHANS, text, advice=advice, stops_runs=bool(before.workflow))
+        advised = "[was old_name]"
+        advice = f"let its runs finish first. A renamed workflow needs `{advised}`"
+        return Difference(
+            name, ORPHANS, text, advice=advice, stops_runs=bool(before.workflow), advised=advised
+        )
     elif before.kind == SLOT:
-        advice = f"delete its rows by `{drop_line(name, before)}`"
+        advised = drop_line(name, before)
+        advice = f"delete its rows by `{advised}`"
         if home != before.cell or home not in new.cells:
             advice += f" in cell '{home}', which may be otherwise empty"
     else:
         kind = "workflow" if _steps_of(old, before) else "machine"
-        advice = f"delete its states by `migrate N {{ drop {stored} [{kind}] }}`"
+        advised = f"migrate N {{ drop {stored} [{kind}] }}"
+        advice = f"delete its states by `{advised}`"
     if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' was removed, along with {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
@@ -146,7 +152,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         former = stored if home == heir.cell else f"{home}.{stored}"
         head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
         line = f"{head}was {former}]"
-    return Difference(name, ORPHANS, text, line, advice)
+    return Difference(name, ORPHANS, text, line, advice, advised=advised)
 
 
 def _is_renamed(old: Schema, new: Schema, gone: str, added: str) -> bool:
@@ -166,17 +172,29 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     old, new = (parse_type(one.constrained or one.type) for one in (before, after))
     whole = retyped("", old, new)
     old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
-    advice = f"convert the rows by `{conversion_line(after.name, old_row)}`"
+    row_migration = conversion_line(after.name, old_row)
+    advice = f"convert the rows by `{row_migration}`"
+    key_migration = ""
     copy = "give the new type to a slot with another name, and copy the rows"
     if "List" not in (old.name, new.name):
         key = f"{after.name}(key: {'List' if old.key.args else old.key})"
-        copy = f"convert the keys by `migrate N {{ convert keys {key} {{ … }} }}`"
+        key_migration = f"migrate N {{ convert keys {key} {{ … }} }}"
+        copy = f"convert the keys by `{key_migration}`"
     if _layout(old) != _layout(new) and not changes.checks_keys(old, new):
         fits = partial(_has_other_key, _layout(old), _layout(new))
-        yield Difference(name, MISREADS, f"{after}: {whole.text}", advice=copy, affects=fits)
+        yield Difference(
+            name,
+            MISREADS,
+            f"{after}: {whole.text}",
+            advice=copy,
+            affects=fits,
+            advised=key_migration,
+        )
     for change in changes.of_keys(old.key, new.key, whole):
         text, fits = f"{after}: {change.text}", partial(_has_invalid_key, changes, old.key, new.key)
-        yield Difference(name, MISREADS, text, "", copy, fits, change.is_legacy)
+        yield Difference(
+            name, MISREADS, text, "", copy, fits, change.is_legacy, advised=key_migration
+        )
 
     by_shape = changes.depend_only_on_shapes(new.row)
     known: dict[Hashable, list[tuple[str, str]]] = {}
@@ -195,7 +213,9 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
         test = partial(affects, change)
-        difference = Difference(name, change.harm, text, change.line, advice, test)
+        difference = Difference(
+            name, change.harm, text, change.line, advice, test, advised=row_migration
+        )
         yield replace(difference, is_legacy=change.is_legacy, subject=change.subject)
 
 
@@ -226,9 +246,10 @@ def _of_unchecked_rows(
             return False
         return not changes.between(was, row, TypeChange(""), seen)  # else it is reported already
 
-    advice = f"correct them with the previous version, or `{conversion_line(after.name, 'Any')}`"
+    advised = conversion_line(after.name, "Any")
+    advice = f"correct them with the previous version, or `{advised}`"
     text = f"{after}: rows that are not {row} are invalid now"
-    yield Difference(name, MISREADS, text, "", advice, affects, is_legacy=True)
+    yield Difference(name, MISREADS, text, "", advice, affects, is_legacy=True, advised=advised)
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:
@@ -278,10 +299,13 @@ def _of_machine(name: str, before: Table, after: Table, steps: set[str]) -> Iter
             added = [one for one in added if one != heir]
             line = "" if heir is None else f"{heir} [was {stored}]"
             step = f"convert state {after.name} {{ {stored} -> … }}"
-            advice = f"move its entities by `migrate N {{ {step} }}`"
+            advised = f"migrate N {{ {step} }}"
+            advice = f"move its entities by `{advised}`"
             text = f"{after}: state '{state}' was removed"
             is_there = partial(_is_in, stored)
-            yield Difference(name, ORPHANS, text, line, advice, is_there, subject=stored)
+            yield Difference(
+                name, ORPHANS, text, line, advice, is_there, subject=stored, advised=advised
+            )
     for state, stored in swapped_back(before.states, after.states):
         text = f"{after}: state '{state}' would get the entities of another"
         yield Difference(

@@ -12,6 +12,17 @@ RowTest = Callable[[Key, Value], bool]
 
 CONTINUES = "continues"
 """In place of a harm: runs go on from another version's position. Any `advice` is a warning."""
+_MIGRATION = "migrate N {"
+
+
+def has_migration(source: str) -> bool:
+    """Return whether a proposed source text declares a migration."""
+    return _MIGRATION in source
+
+
+def is_renaming(source: str) -> bool:
+    """Return whether a proposed source text declares a former name."""
+    return "[was " in source
 
 
 @dataclass(frozen=True)
@@ -19,6 +30,7 @@ class Difference:
     """A way in which a program would lose or misread the rows of a stored table.
 
     `line` is the source line that settles it, and `advice` the way out if there is no such line.
+    `advised` is the source text that the advice quotes: a migration or a `was`.
     `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
     that concerns only rows which earlier versions of Soma or older editions could store.
     With a `lifetime`, it affects the rows that would expire earlier. If it `stops_runs`, the
@@ -43,6 +55,23 @@ class Difference:
     suffix: str = ""
     can_wait: bool = True
     is_converted: bool = False
+    advised: str = ""
+
+    @property
+    def migration(self) -> str:
+        """The draft of a migration that the advice proposes, or ""."""
+        return self.advised if has_migration(self.advised) else ""
+
+    @property
+    def converts_keys(self) -> bool:
+        """Whether that migration converts the keys of a slot."""
+        return self.advised.startswith(f"{_MIGRATION} convert keys ")
+
+    @property
+    def has_generated_migration(self) -> bool:
+        """Whether `soma migrate --write` writes that migration. Runs are converted by hand."""
+        moves_runs = self.advised.startswith(f"{_MIGRATION} convert workflow")
+        return bool(self.migration) and not moves_runs
 
     @property
     def remedy(self) -> str:

@@ -97,7 +97,8 @@ class _JobComparison:
                 "keep the old parameters and make new ones optional (`T?`), or "
                 + self._conversion()
             )
-            yield self._difference(ORPHANS, text, advice=advice)  # they wait for another version
+            # They wait for another version.
+            yield self._difference(ORPHANS, text, advice=advice, advised=self._migration())
             return
         is_reordered = any(at not in (location, None) for location, at in enumerate(bound))
         if is_reordered and not is_generated(now.name):
@@ -109,10 +110,13 @@ class _JobComparison:
         yield from self._result(now)
 
     def _conversion(self) -> str:
+        return f"convert the arguments by `{self._migration()}`"
+
+    def _migration(self) -> str:
         params = (f"{name}: {_type_at(self._was, at)}" for at, name in enumerate(self._was.params))
         name = self._new.handlers.get(self._stored, self._was).name
         step = f"convert jobs {name}({', '.join(params)})"
-        return f"convert the arguments by `migrate N {{ {step} {{ … }} }}`"
+        return f"migrate N {{ {step} {{ … }} }}"
 
     def _renaming(self) -> str:
         added = [one for name, one in self._new.handlers.items() if name not in self._old.handlers]
@@ -156,7 +160,13 @@ class _JobComparison:
                 yield self._difference(CONTINUES, text, test=test, advice="")
                 continue
             difference = self._difference(
-                change.harm, change.text, change.line, test, self._conversion(), change.is_legacy
+                change.harm,
+                change.text,
+                change.line,
+                test,
+                self._conversion(),
+                change.is_legacy,
+                self._migration(),
             )
             yield replace(difference, subject=change.subject)
 
@@ -182,6 +192,7 @@ class _JobComparison:
         test: JobTest | None = None,
         advice: str = _DRAIN,
         is_legacy: bool = False,
+        advised: str = "",
     ) -> Difference:
         params = list(self._was.params[: self._count])
         name = without_digest(self._stored)  # `old` may have continued jobs of earlier versions
@@ -196,9 +207,12 @@ class _JobComparison:
         if is_generated(self._was.name):
             text = in_steps(text)
             advice = advice and _FINISH
+            advised = ""
             if PREFIX in line:
                 line = ""
-        return Difference(self._table, harm, text, line, advice, affects, is_legacy)
+        return Difference(
+            self._table, harm, text, line, advice, affects, is_legacy, advised=advised
+        )
 
 
 def callbacks(schema: Schema, handler: Signature) -> list[str]:

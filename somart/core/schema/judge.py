@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..executor.schema_tables import is_shared
 from .coexistence import allows_rollback
 from .comparison import EXPIRES, REUSES_IDS, VOLATILE, differences, is_validated_later
-from .difference import CONTINUES, Difference
+from .difference import CONTINUES, Difference, has_migration, is_renaming
 from .file_changes import DIVERGES, MISPLACES_FILES
 from .model import Schema, SchemaRecord
 from .row_copies import if_conversion_fails
@@ -109,6 +109,8 @@ class Judge:
         elif not is_fatal and difference.harm == ORPHANS and self._app.spec.has.enforced_schema:
             advice = _STOPPED if difference.stops_runs else _KEPT
             kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
+            if has_migration(difference.line):
+                kept = replace(kept, advised=difference.line)
             finding = Finding(kept, finding.rows)
         if finding not in findings:
             findings.append(finding)
@@ -164,7 +166,7 @@ def _without_guess(old: Schema, finding: Finding) -> Finding:
     Stored data cannot tell such a field from a renamed one, and a wrong `was` would misread it.
     """
     difference = finding.difference
-    if difference.harm != ORPHANS or "[was " not in difference.line:
+    if difference.harm != ORPHANS or not is_renaming(difference.line):
         return finding
     for record in old.types.records.values():
         for field in record.fields:

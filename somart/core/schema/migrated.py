@@ -139,11 +139,11 @@ def _as_misfit(difference: Difference, number: int, step: ConversionSpec) -> Dif
             "declare the types in its file as the rows are stored, or, if it has run nowhere, write"
             " it again with `soma migrate --write --replace OLD`, where OLD is what is deployed"
         )
-        return replace(difference, text=text, line="", advice=advice)
-    if step.kind or "convert keys" in difference.advice:
+        return replace(difference, text=text, line="", advice=advice, advised="")
+    if step.kind or difference.converts_keys:
         return difference
     advice = "declare the parameters of its conversions as the rows and keys are stored"
-    return replace(difference, text=text, advice=advice)
+    return replace(difference, text=text, advice=advice, advised="")
 
 
 def in_old_forms(spec: ProgramSpec, new: Schema, old: Schema) -> Schema:

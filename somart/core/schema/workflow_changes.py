@@ -102,6 +102,7 @@ def _of_variables(
                 has_misfit,
                 misfit.is_legacy,
                 subject=misfit.subject,
+                advised=draft(change, name) if misfit.line else "",
             )
 
 
