@@ -24,7 +24,7 @@ from ..resolve.code.effects import effects_of
 from .counterexamples.confirmation import Confirmation
 from .explorer import ProgramExplorer
 from .model.input_values import ValueGenerator
-from .model.program_state import TIMEOUT_MESSAGE, Action, State
+from .model.program_state import Action, CallTimedOut, State
 from .model.timer_actions import FAR_FUTURE
 from .model.trace_runner import BRANCHES_MAX, NodeModel, Step, Trace
 from .searches.search_schedule import ONE_NODE
@@ -209,7 +209,7 @@ class LivenessSearch:
             def take(script: tuple[int, ...], action: Any = action) -> Step:
                 self._entered.clear()
                 step = model.step(state, 0, action, script)
-                is_endless = step.error is not None and step.error.message == TIMEOUT_MESSAGE
+                is_endless = isinstance(step.error, CallTimedOut)
                 # A call that times out ends the search, and a large state costs more.
                 self._budget -= STEPS_MAX if is_endless else 1 + len(step.state) // ROWS_MAX
                 return step
@@ -282,7 +282,7 @@ class LivenessSearch:
                 if step.event.wait:
                     continue
                 is_aborted = step.error and (
-                    step.error.kind == FINAL or step.error.message == TIMEOUT_MESSAGE
+                    step.error.kind == FINAL or isinstance(step.error, CallTimedOut)
                 )
                 has_changed = self._without(step.state ^ moment, "#clock")
                 if self._reads_clock or step.event.draws or is_aborted or has_changed:

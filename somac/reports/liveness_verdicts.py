@@ -144,8 +144,8 @@ class _Judge:
         """Return the verdict on the running program, given that on the graph."""
         if verdict.prop is None:
             return verdict if self._has_liveness else self._with_note(verdict)
-        prop, is_on_replicas = verdict.prop, verdict.message.startswith("holds on one node")
-        if prop.kind not in LIVENESS or verdict.inconclusive or is_on_replicas:
+        prop = verdict.prop
+        if prop.kind not in LIVENESS or verdict.inconclusive or verdict.fails_only_on_replicas:
             return verdict
         states = waiting_states(self._machine, prop)
         reasons = self._reasons(states, prop)

@@ -248,6 +248,9 @@ class _Judge:
         if found.kind == "possible":  # a witness is all that it needs
             return replace(found, verdict=_BY_STATUS[found.status])
         decided = self._verdict(found, self._proofs.get(found.prop))
+        levels = set(map(consistency_of, self._cells(decided)))
+        weakest = next((level for level in (*_WEAK, "strong") if level in levels), None)
+        decided = replace(decided, consistency=weakest)
         remarks = (*decided.remarks, *self._consistency(decided))
         return self.with_requirement(replace(decided, remarks=remarks))
 
@@ -306,8 +309,7 @@ class _Judge:
 
     def _consistency(self, found: TracedFinding) -> Iterator[Remark]:
         """Say whether a property survives the weakest level of the replicated cells it reads."""
-        levels = set(map(consistency_of, self._cells(found)))
-        level = next((one for one in (*_WEAK, "strong") if one in levels), None)
+        level = found.consistency
         if level is None or found.is_malformed:
             return
         declared = f"`consistency: {level}`"

@@ -85,7 +85,7 @@ class AsgiApp:
             try:
                 return self.app
             except SomaError as error:
-                if ONE_PROCESS not in str(error) or not (was_stopping or is_stopping(marker)):
+                if not _is_locked(error.__cause__) or not (was_stopping or is_stopping(marker)):
                     raise
         return None
 
@@ -137,7 +137,7 @@ class AsgiApp:
         try:
             return EmbeddedApp(self._spec, self._serving(environment))
         except SomaError as error:
-            if type(error.__cause__).__name__ in ("BusyError", "LockedError"):
+            if _is_locked(error):
                 raise SomaError(f"{error}; {ONE_PROCESS}", error.kind) from error
             raise
 
@@ -159,3 +159,8 @@ class AsgiApp:
 
 def _data_of(environment: Mapping[str, str]) -> str:
     return environment.get("SOMA_DATA") or ".soma_data"
+
+
+def _is_locked(error: BaseException | None) -> bool:
+    """Return whether SQLite has caused an error, because another process uses the data."""
+    return error is not None and type(error.__cause__).__name__ in ("BusyError", "LockedError")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Literal
 
 from .base import limits
 from .base.log_escaping import masked
@@ -53,7 +53,8 @@ _STATUS = {
     UNAVAILABLE: 503,
     UNKNOWN: 504,
 }
-_REQUIRED = re.compile("require failed: (.*): constraint violated", re.DOTALL)
+CONSTRAINT_VIOLATED = ": constraint violated"
+"""Generated code appends this to the text after the `else` of a `require`."""
 _HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE, READ_LIMIT})
 
 
@@ -82,6 +83,21 @@ class SomaError(Exception):
     client_message = ""
     """The message for HTTP clients, if this one names slots or constructs of the language."""
 
+    failed_check: Literal["requirement", "invariant"] | None = None
+    """What has rejected the call. The errors of `delegate` and `each` keep that of their cause."""
+
+    requirement = ""
+    """For an error of `require_failed`, its message without the common beginning."""
+
+    required_reason = ""
+    """The text after the `else` of the `require` that has failed."""
+
+    duplicate_fields: tuple[str, ...] = ()
+    """The fields of the `unique` that has rejected a write."""
+
+    delegations = 0
+    """The number of `delegate` calls that have passed the error on."""
+
     def __init__(self, message: str, kind: str = TYPE) -> None:
         self.message = masked(message)
         super().__init__(self.message)
@@ -90,6 +106,11 @@ class SomaError(Exception):
     def conceal(self) -> None:
         """Keep the message from clients, if the runtime wrote it and may have quoted a value."""
         self.is_concealed = self.value is None and self.kind in (TYPE, INTERNAL)
+
+    @property
+    def bare_message(self) -> str:
+        """The message for a report that already says that something was rejected."""
+        return self.requirement or self.message
 
     @property
     def public_message(self) -> str:
@@ -162,19 +183,33 @@ def no_handler(signal: str, cell: str) -> SomaError:
 
 def require_failed(message: str) -> SomaError:
     """Return the error for a failed `require`, `ensure`, invariant or transition."""
-    return SomaError(f"require failed: {message}", REQUIRE_FAILED)
+    error = SomaError(f"require failed: {message}", REQUIRE_FAILED)
+    error.failed_check = "requirement"
+    error.requirement = masked(message)
+    if message.endswith(CONSTRAINT_VIOLATED):
+        error.required_reason = error.requirement.removesuffix(CONSTRAINT_VIOLATED)
+    return error
 
 
-def required_reason(error: SomaError) -> str:
-    """Return the text after the `else` of the `require` that has failed, or "" for other errors."""
-    match = _REQUIRED.fullmatch(error.message) if error.kind == REQUIRE_FAILED else None
-    return match[1] if match else ""
+def invariant_violated(slot: str, write: str) -> SomaError:
+    """Return the error for a write that a memory invariant rejects."""
+    error = require_failed(f"memory invariant violated on '{slot}' after {write}")
+    error.failed_check = "invariant"
+    return error
 
 
 def illegal_transition(message: str) -> SomaError:
     """Return the error for a transition that is not allowed from the entity's current state."""
     error = require_failed(message)
     error.status, error.client_message = 409, "the request is not allowed in the current state"
+    return error
+
+
+def delegation_failed(cause: SomaError) -> SomaError:
+    """Return the error of a `delegate` whose handler has failed."""
+    error = SomaError(f"delegate error: {cause}")
+    error.failed_check = cause.failed_check
+    error.delegations = cause.delegations + 1
     return error
 
 

@@ -13,6 +13,7 @@ from typing import Final, NoReturn, TypeVar
 
 from .base.log_escaping import masked
 from .errors import (
+    CONSTRAINT_VIOLATED,
     REQUIRE_FAILED,
     TYPE,
     SomaError,
@@ -303,7 +304,7 @@ def ensure(v: Value) -> None:
 
 def rejected(status: int, value: Value) -> SomaError:
     """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
-    error = require_failed(f"{text(value)}: constraint violated")
+    error = require_failed(f"{text(value)}{CONSTRAINT_VIOLATED}")
     error.status, error.value = status, masked(value) if type(value) is str else value
     return error
 

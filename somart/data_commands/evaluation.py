@@ -24,7 +24,7 @@ from ..core.base import limits
 from ..core.base.generated_modules import execute_module
 from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, Identity, call_scope
-from ..core.errors import FINAL, SomaError
+from ..core.errors import FINAL, UNDEFINED_VARIABLE, SomaError
 from ..core.executor.audit.edit_log import Author
 from ..core.executor.audit.operator_writes import finish_operator_write
 from ..core.executor.awaited_jobs import missing_job_warnings
@@ -109,7 +109,7 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
 def _hint(app: App, request: EvalRequest, error: SomaError) -> str:
     if error.kind == FINAL and not request.write:
         return ": pass --write"
-    if not error.message.startswith("undefined variable"):
+    if error.kind != UNDEFINED_VARIABLE:
         return ""
     names = (name for cell in app.cells.values() for name in cell.soma_slots)
     slots = dict.fromkeys(name for name in names if not is_generated(name))

@@ -247,7 +247,7 @@ class _Step:
         except SomaError as error:
             if error.kind in OUTAGES or error.definite is False:
                 raise
-            self.response.failure = _reason(error)
+            self.response.failure = error.bare_message
             self.response.is_too_large = error.kind == TOO_LARGE
 
     async def _apply(self, changes: StagedChanges) -> None:
@@ -255,7 +255,7 @@ class _Step:
         transaction.row_limit, transaction.unchecked = 0, self._request.defer_rules
         await fetched(self._raise_floors, changes.writes)
         failed = await changes.apply(self._slot, self._write)
-        self.response.rejected = [(at, _reason(error), False) for at, error in failed.items()]
+        self.response.rejected = [(at, error.bare_message, False) for at, error in failed.items()]
         if failed:
             raise SomaError("rows are rejected")
         self.response.warnings = await self._finish(transaction, is_checked=False)
@@ -325,7 +325,7 @@ class _Step:
                 await self.store(rows[:half], start, each)
                 await self.store(rows[half:], start + half, each)
                 return
-            done = ImportResponse(rejected=[(start, _reason(error), True)])
+            done = ImportResponse(rejected=[(start, error.bare_message, True)])
         self.response.unchanged += done.unchanged
         self.response.rejected += done.rejected
         self.response.warnings += done.warnings
@@ -353,7 +353,7 @@ class _Step:
                 if error.kind in OUTAGES:
                     raise
                 transaction.rollback(mark)
-                rejected.append((position, _reason(error), is_written))
+                rejected.append((position, error.bare_message, is_written))
         warnings = await self._finish(transaction, is_checked=each)
         return ImportResponse(unchanged=unchanged, rejected=rejected, warnings=warnings)
 
@@ -404,10 +404,6 @@ class _Step:
 def _written_since(transaction: Transaction, mark: Mark) -> dict[TableHandle, list[Key]]:
     recent, writes = transaction.journal[mark[0] :], transaction.writes.items()
     return {table: [key for of, key, _ in recent if of is own] for table, own in writes}
-
-
-def _reason(error: SomaError) -> str:
-    return error.message.removeprefix("require failed: ")
 
 
 def highest_id(key: Value, value: Value) -> int:

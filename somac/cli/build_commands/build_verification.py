@@ -114,7 +114,7 @@ def report_verification(program: Program, verified: Summary) -> bool:
     for failure in failures:
         print_stderr(f"warning: {failure}; run `soma verify` for the details")
     for name in _unproved(verified):
-        subject = name if '"' in name else f'"{name}"'
+        subject = name if '"' in name else f'"{name}"'  # Quotes do not nest.
         message = f"{subject} requires a proof and has none; run `soma verify` for the reason"
         if program.has.required_proofs:
             print_error(message)

@@ -55,6 +55,7 @@ class SummaryEntry(NamedTuple):
     remarks: Sequence[Sequence[str]] = ()
     scope: str = ""
     module: str = ""  # the file that declares the property
+    consistency: str | None = None
 
     @property
     def mark(self) -> str:
@@ -107,6 +108,8 @@ class Detail(NamedTuple):
     def remarks_on(self, entry: SummaryEntry) -> tuple[str, ...]:
         """Return the labels of the remarks to show below a property."""
         labels: tuple[str, ...] = BRIEF_REMARKS if self.has_brief_remarks else ()
+        if entry.consistency == "strong":  # Every rule then behaves as on one node.
+            labels = tuple(label for label in labels if label != "replicas")
         if entry.status != "pass" or self.has_hints_on_passes:
             labels += HINTS
         return labels
@@ -186,6 +189,7 @@ def _entry(finding: Finding) -> SummaryEntry:
         verdict=finding.verdict,
         remarks=[(label, printable(text)) for label, text in finding.remarks],
         scope=finding.scope,
+        consistency=finding.consistency,
         module=printable(finding.declared.source.path) if finding.declared else "",
     )
 
@@ -276,7 +280,7 @@ class SummaryRenderer:
 
     def properties(self, properties: Sequence[SummaryEntry], detail: Detail) -> Iterator[str]:
         passed = [entry for entry in properties if entry.mark == "pass"]
-        passed.sort(key=lambda entry: (entry.verdict == "proved", "clients" not in entry.scope))
+        passed.sort(key=lambda entry: (entry.verdict == "proved", entry.scope != "if clients call"))
         hidden = {id(entry) for entry in passed[detail.passes :]}
         for entry in properties:
             if id(entry) not in hidden:
@@ -285,8 +289,7 @@ class SummaryRenderer:
                 extent = f", {entry.extent}" if entry.extent else ""
                 yield from self.marked(entry.mark, entry.prop + extent, f" ({', '.join(notes)})")
                 for label, text in entry.remarks:
-                    # Under `strong`, every rule behaves as on one node.
-                    if label in detail.remarks_on(entry) and "`consistency: strong`" not in text:
+                    if label in detail.remarks_on(entry):
                         yield from self.remark(label, text)
         if hidden:
             text = f"and {len(hidden)} more" if detail.passes else f"{len(hidden)} passed"

@@ -206,17 +206,17 @@ class FindingFormatter:
         last = failure.steps[-1]
         call = f"`{last.short}`" if last.handler else last.description.replace(" runs", "")
         if failure.violates_invariant:
-            reason = failure.error.message.removeprefix("require failed: ")
-            sentence = f"{call} can be rejected: {reason}"
+            outcome = f"can be rejected: {failure.error.bare_message}"
         else:
             location = locate(failure.error, self._sources)
             where = f" at {location.file}:{location.line}" if location is not None else ""
-            sentence = f"{call} can fail with a runtime error{where}: {failure.error.message}"
+            outcome = f"can fail with a runtime error{where}: {failure.error.message}"
         calls = tuple(self.lines(failure.steps))
         return TracedFinding(
             "warning",
-            with_names(sentence),
+            with_names(f"{call} {outcome}"),
             calls=calls,
+            call_outcome=with_names(outcome),
             counted=not failure.violates_invariant,
             trace=failure.steps,
         )
@@ -229,7 +229,7 @@ class FindingFormatter:
             texts = dict.fromkeys(text for text in (step.user, *step.sent) if isinstance(text, str))
             uuids = [text for text in texts if with_names(text) != text]
             remarks = []
-            if step.node and not step.description.startswith(step.node):
+            if step.node and not step.is_delivery:
                 remarks.append(f"on {step.node}")
             remarks += (f"replace {uuid} with the value that `uuid` returned" for uuid in uuids)
             remarks += [_STOPPED[step.stopped], *step.remarks]

@@ -38,7 +38,7 @@ from ..model.actions import VIA
 from ..model.drawn_settings import DrawnSettings
 from ..model.external_stubs import ReplayStubs
 from ..model.timer_actions import job_description
-from ..model.trace_step import JOB, NO_RESPONSE, RESUMED, TraceEvent
+from ..model.trace_step import JOB, NO_RESPONSE, TraceEvent
 from ..model.work_log import TimerRun
 from .replay_plan import PlannedStep, Rows
 from .stepped_jobs import ClaimResult, Delayed, SteppedJobs
@@ -115,7 +115,7 @@ class ReplayNode:
             await self.start()
         elif event.handler:
             await self._call(step)
-        elif event.description == RESUMED and self._interrupted:
+        elif event.kind == "resumption" and self._interrupted:
             cell, rest = self._interrupted
             with suppress(SomaError):
                 await transact(self.app, cell, lambda: rest)

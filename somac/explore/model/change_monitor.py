@@ -55,7 +55,7 @@ class ChangeMonitor:
                     condition.change_problem(key, committed.get(source.table)), "a rule"
                 )
                 if problem and rule.enforced:
-                    raise Violation(rule.title)
+                    raise Violation(rule.kind, rule.title)
                 if problem and not self.violation(rule.name):
                     reason = (
                         f"the rule {problem} for a change of {source.name}[{text(source.key(key))}]"

@@ -65,8 +65,6 @@ State = frozenset[int]
 START_TIME = 1_767_225_600_000
 """The start time of every exploration: midnight UTC on 1 January 2026, in milliseconds."""
 
-TIMEOUT_MESSAGE = f"timed out after {CALL_SECONDS_MAX:g} s"
-"""The error message for a call that times out."""
 RUN_COST = 45
 """The nominal microseconds of a call."""
 RECALL_COST = 4
@@ -105,6 +103,13 @@ class Rejection(NamedTuple):
 
     lines: list[int]
     error: SomaError
+
+
+class CallTimedOut(SomaError):
+    """The outcome of a call that the watchdog has stopped."""
+
+    def __init__(self) -> None:
+        super().__init__(f"timed out after {CALL_SECONDS_MAX:g} s", INTERNAL)
 
 
 class ActionResult(NamedTuple):
@@ -442,7 +447,7 @@ class ModelWorld:
             return ActionResult(self.state, as_soma_error(error))
         except HandlerTimeout:
             self.meter.timed_out = True
-            return ActionResult(self.state, SomaError(TIMEOUT_MESSAGE, INTERNAL))
+            return ActionResult(self.state, CallTimedOut())
         finally:
             self.watchdog.busy = False
             CURRENT.reset(token)

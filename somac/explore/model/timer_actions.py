@@ -286,10 +286,8 @@ class TimeActions:
                 return result
             return world.run(postpone, (), inspect)._replace(error=result.error)
 
-        description = (
-            f"`after {trace_duration(info.milliseconds)} in {info.state}` runs for {instance}"
-        )
-        return Action(TraceEvent(description), do)
+        activity = f"`after {trace_duration(info.milliseconds)} in {info.state}`"
+        return Action(TraceEvent(f"{activity} runs for {instance}", activity=activity), do)
 
     # --- Time -------------------------------------------------------------------------------------
 
@@ -441,7 +439,7 @@ class TimeActions:
                 return outcome
             return world.run(failed(outcome.error, effects), (), inspect)._replace(error=None)
 
-        event = TraceEvent(job_description(world.app, job))
+        event = TraceEvent(job_description(world.app, job), activity=_job_activity(world.app, job))
         return Action(event, partial(self._as_job, key, job, attempt))
 
     def _is_always_rejected(self, job: Job, is_last_rejected: bool) -> bool:
@@ -489,6 +487,11 @@ def job_description(app: App, job: Job) -> str:
     if owner := run_of(app, job):
         return _run_event(owner, job)
     return f"the job {job.runs}({', '.join(map(str, job.args))}) runs"
+
+
+def _job_activity(app: App, job: Job) -> str:
+    owner = run_of(app, job)
+    return owner.workflow.name if owner else f"the job {job.runs}"
 
 
 def _run_event(owner: RunJob, job: Job) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from dataclasses import field
 from hashlib import sha256
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from somart.core.values.byte_strings import base64_of
 
@@ -85,6 +85,7 @@ class TraceEvent(Frozen):
     authenticated caller, with `roles` and `claims`. `draws` are the outcomes of its requests.
     `forgets` marks a restart that loses data. `stopped` is the number of
     transactions after which a handler with an `each` is interrupted, or 0 if it completes.
+    `activity` names the job or state timeout that runs, without its arguments or its entity.
     """
 
     description: str = ""
@@ -100,6 +101,10 @@ class TraceEvent(Frozen):
     roles: tuple[str, ...] = field(default=(), compare=False, repr=False)
     claims: object = field(default=None, compare=False, repr=False)
     to_wire: Callable[[object], object] | None = field(default=None, compare=False, repr=False)
+    kind: Literal["ordinary", "restart", "resumption", "delivery"] = field(
+        default="ordinary", compare=False, repr=False
+    )
+    activity: str = field(default="", compare=False, repr=False)
 
     @property
     def sent(self) -> tuple[object, ...]:
@@ -114,12 +119,12 @@ class TraceEvent(Frozen):
     @property
     def is_restart(self) -> bool:
         """Whether the node stops and starts again in this step."""
-        return self.description.startswith(RESTART)
+        return self.kind == "restart"
 
     @property
     def is_delivery(self) -> bool:
         """Whether a node receives another's writes in this step."""
-        return self.description.startswith(f"{self.node} {DELIVERY}")
+        return self.kind == "delivery"
 
     @property
     def remarks(self) -> tuple[str, ...]:
@@ -147,9 +152,7 @@ class TraceEvent(Frozen):
         """
         cell = f"{self.cell}." if self.cell else ""
         user = f" as {self.user}" if self.user else ""
-        node = (
-            f" on {self.node}" if self.node and not self.description.startswith(self.node) else ""
-        )
+        node = f" on {self.node}" if self.node and not self.is_delivery else ""
         stopped = f", up to transaction {self.stopped}" if self.stopped else ""
         return f"{cell}{self.short}{user}{node}{stopped}"
 

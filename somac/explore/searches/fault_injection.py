@@ -161,7 +161,8 @@ class FaultInjector(ActionGenerator):
             CURRENT.get().write(self.world.paused, _REST, None)
             return rest
 
-        return Action(TraceEvent(RESUMED), lambda inspect: self.world.run(run, (), inspect))
+        event = TraceEvent(RESUMED, kind="resumption")
+        return Action(event, lambda inspect: self.world.run(run, (), inspect))
 
     def _abandoning(self, action: Action, paused: TableEntry) -> Action:
         """Return `action` as it runs once the interrupted `each` (`paused`) has been discarded."""
@@ -206,4 +207,4 @@ class FaultInjector(ActionGenerator):
                 world.load_state(before)
 
         description = f"{RESTART} after a pause of {trace_duration(pause)}" if pause else RESTART
-        return Action(TraceEvent(description, forgets=forgets), do)
+        return Action(TraceEvent(description, forgets=forgets, kind="restart"), do)

@@ -23,7 +23,7 @@ from ..inputs.argument_sampler import ArgumentSampler, SuccessRate, has_large_nu
 from ..inputs.related_times import periods_of
 from ..model.actions import EntryPoint
 from ..model.input_values import IDS, LIMIT_MAX, MANY_IDS
-from ..model.program_state import TIMEOUT_MESSAGE, Action, State
+from ..model.program_state import Action, CallTimedOut, State
 from ..model.properties import StateProperty
 from ..model.slicing import Slice
 from ..model.trace_runner import NodeModel, Step, Trace
@@ -628,7 +628,7 @@ class GuidedSearch:
     def _note_error(self, parent: Visit, step: Step) -> None:
         """Record the error of a step with a minimal trace, if it is a bug that is not yet known."""
         assert step.error is not None
-        if step.error.message == TIMEOUT_MESSAGE:
+        if isinstance(step.error, CallTimedOut):
             self._world.timed_out_handlers.add(step.event.handler)
         failure = self._failure(step)
         if failure is None or failure.key in self._failed or parent.invented:
@@ -636,7 +636,7 @@ class GuidedSearch:
         self._failed.add(failure.key)
         trace = (*parent.trace(), step.event)
         # Minimizing would repeat a call that times out.
-        if step.error.message != TIMEOUT_MESSAGE:
+        if not isinstance(step.error, CallTimedOut):
             is_same_failure = partial(self._is_failure, failure.key)
             trace = tuple(
                 minimal.event for minimal in Minimizer(self._model, is_same_failure).minimize(trace)
@@ -663,7 +663,7 @@ def _kind_of(event: TraceEvent) -> str:
         return RESTART
     if event.wait:
         return ""
-    return event.handler or event.description.partition("(")[0].partition(" runs for ")[0]
+    return event.handler or event.activity or event.description
 
 
 def minimal_violation(model: NodeModel, prop: StateProperty, trace: Trace) -> Violation | None:

@@ -168,7 +168,7 @@ class ReplicaModel(NodeModel):
         if self._in_order:
             count = min(count, 1)
         return [
-            Action(TraceEvent(_DELIVERIES[node], args=(index,)), _undefined)
+            Action(TraceEvent(_DELIVERIES[node], args=(index,), kind="delivery"), _undefined)
             for index in range(count)
         ]
 
@@ -197,7 +197,7 @@ class ReplicaModel(NodeModel):
         world.stubs.begin()
         if event.wait:
             return Step(self._advance_time(state, event.wait), event)
-        if event.description in _DELIVERIES:
+        if event.is_delivery:
             number: Any = event.args[0]
             world.stubs.covered_blocks.clear()
             return Step(

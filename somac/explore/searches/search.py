@@ -22,10 +22,10 @@ from somart.core.txn.transaction import CURRENT
 
 from ...frontend.base.lazy_dataclass import Frozen
 from ..model.actions import ActionGenerator
-from ..model.program_state import TIMEOUT_MESSAGE, Action, ModelWorld, State
+from ..model.program_state import Action, CallTimedOut, ModelWorld, State
 from ..model.progress import ExplorationMonitor
 from ..model.properties import Decided, StateProperty, decided_by
-from ..model.trace_step import RESUMED, Script, TraceEvent
+from ..model.trace_step import Script, TraceEvent
 from .symmetry import id_swaps
 
 STATES_MAX = 1_000_000
@@ -36,7 +36,6 @@ QUERIED_MAX = 200
 """Read-only handlers are tried in only this many states, the first ones of a search."""
 _LITERALS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 """The literals that vary between messages about the same error."""
-_INVARIANT_VIOLATED = "memory invariant violated"
 
 
 @dataclass(eq=False, repr=False)
@@ -92,7 +91,7 @@ class Violation(Frozen):
     def needs_fault(self) -> bool:
         """Whether the trace includes a loss of memory or a handler that does not end."""
         # An interrupted `each` that is resumed later is not a fault.
-        resumed = sum(step.description == RESUMED for step in self.steps)
+        resumed = sum(step.kind == "resumption" for step in self.steps)
         return sum(step.is_fault for step in self.steps) > resumed
 
 
@@ -310,7 +309,7 @@ class StateSearch:
             outcome = self._world.perform(action, (), self._decided)
             event = self._world.event_of(action)
             self.result.calls += 1
-            if outcome.error is not None and _INVARIANT_VIOLATED in outcome.error.message:
+            if outcome.error is not None and outcome.error.failed_check == "invariant":
                 self._add_failure(FailedCall(True, outcome.error, (*steps, event)))
             if outcome.state == state:
                 return
@@ -356,8 +355,8 @@ class StateSearch:
 
     def _record_error(self, state: State, action: Action, error: SomaError) -> None:
         """Note whether an error leaves the search incomplete, and record it if it is a new bug."""
-        self._has_missed_states |= error.kind == FINAL or error.message == TIMEOUT_MESSAGE
-        if error.message == TIMEOUT_MESSAGE:
+        self._has_missed_states |= error.kind == FINAL or isinstance(error, CallTimedOut)
+        if isinstance(error, CallTimedOut):
             self._timed_out_handlers.add(action.event.handler)
         failure = failure_of(self._actions, state, self._world.event_of(action), error)
         if failure is not None and failure.key not in self._failed:
@@ -388,7 +387,7 @@ def failure_of(
 
     A rejection is not a bug, nor is an error that may come from a stubbed outcome.
     """
-    violates_invariant = _INVARIANT_VIOLATED in error.message
+    violates_invariant = error.failed_check == "invariant"
     if not violates_invariant and (event.draws or _is_rejection(error)):
         return None
     present = actions.world.keys(state, machines=False)
@@ -398,7 +397,7 @@ def failure_of(
         ids += entry.ids_among(event.args)
     has_unknown_id = (
         not violates_invariant
-        and error.message != TIMEOUT_MESSAGE
+        and not isinstance(error, CallTimedOut)
         and any(id_ not in present for id_ in ids)
     )
     return FailedCall(violates_invariant, error, (event,), has_unknown_id)
@@ -412,7 +411,7 @@ def _is_rejection(error: SomaError) -> bool:
     """Return whether the program or input validation rejected the call, which is not a bug."""
     if error.kind in (REQUIRE_FAILED, FINAL, CONFLICT) or error.status is not None:
         return True
-    return "require failed: " in error.message
+    return error.failed_check is not None  # within a `delegate`
 
 
 def _noop(*_: object) -> None:

@@ -16,7 +16,7 @@ from somart.core.values.slot_keys import escaped
 
 from ...verify.logic.kripke import Kripke
 from ..model.actions import ActionGenerator
-from ..model.program_state import TIMEOUT_MESSAGE, ModelWorld, State
+from ..model.program_state import CallTimedOut, ModelWorld, State
 from ..model.trace_step import TraceEvent
 
 STATES_MAX = 200
@@ -48,7 +48,7 @@ class StateGraph:
             for reached, error, _ in world.stubs.each_script(partial(world.perform, action)):
                 if any(draw.is_sample for draw in world.stubs.draws):
                     return False
-                if error is not None and (error.kind == FINAL or error.message == TIMEOUT_MESSAGE):
+                if error is not None and (error.kind == FINAL or isinstance(error, CallTimedOut)):
                     return False
                 if reached not in self._numbers:
                     self._numbers[reached] = len(self.states)

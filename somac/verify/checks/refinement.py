@@ -159,18 +159,18 @@ def isolation_checks(driver: MachineOwner) -> Iterator[CheckResult]:
         for name, sites in moving
         if any(site.target is None for site in sites)
     ]
+    moving_tools = [tool for tool in tools if any(name == tool for name, _ in counted)]
     reasons += [
         f"tool `{tool}` has a handler that calls transition() — LLM can trigger state changes via"
         " tool calling during think()"
-        for tool in tools
-        if any(name == tool for name, _ in counted)
+        for tool in moving_tools
     ]
     if reasons:
         text = (
             f"NOT think-isolated: {'; '.join(reasons)} — safety under adversarial LLM is not proven"
             " for this cell"
         )
-        yield (warned if any(reason.startswith("tool") for reason in reasons) else advisory)(text)
+        yield warned(text) if moving_tools else advisory(text)
     else:
         literal = sum(len(sites) for _, sites in counted)
         yield passed(

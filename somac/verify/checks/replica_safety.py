@@ -126,7 +126,7 @@ class _ReplicationChecker:
             checks = [pair for pair in checks if pair[1]]
             checks.append((warned(stopped_after(stopped[0].states)), ()))
         checks += self.liveness_checks()
-        if any(check.message.startswith("acknowledged") for check, _ in checks):
+        if any(check.about and check.about.kind == "lost" for check, _ in checks):
             checks.append((advisory(self.remedy(), "remedy"), ()))
         first = duplicate_ids[0][0].message if duplicate_ids else ""
         return ReplicationReport(
@@ -402,4 +402,10 @@ def on_replicas(
             yield verdict
             continue
         message = f"holds on one node, fails on replicas (consistency: {consistency})"
-        yield replace(verdict, passed=False, message=message, counter_example=counterexample.path)
+        yield replace(
+            verdict,
+            passed=False,
+            message=message,
+            counter_example=counterexample.path,
+            fails_only_on_replicas=True,
+        )

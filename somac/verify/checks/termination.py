@@ -25,15 +25,16 @@ class TerminationChecker:
     def checks(self, cell: n.Cell) -> Iterator[CheckResult]:
         """Yield one pass for all handlers of a cell, or one warning per possible problem."""
         handlers = handler_bodies(cell)
-        by_position: dict[object, str] = {}  # lowering copies a workflow's loop for each step
+        # Lowering copies a workflow's loop for each step.
+        by_position: dict[object, CheckResult] = {}
         for body in (body for body in self._bodies if body.cell is cell):
             for reason, node in self._reasons[id(body.root)]:
                 position = node.span if isinstance(node, n.While) else len(by_position)
-                by_position.setdefault(position, f"handler `{body.name}`: {reason}")
-        problems = list(by_position.values() or self._inconclusive_callees(cell))
+                result = advisory if reason == FOR else warned  # Every list is finite.
+                by_position.setdefault(position, result(f"handler `{body.name}`: {reason}"))
+        problems = list(by_position.values() or map(warned, self._inconclusive_callees(cell)))
         if problems:
-            for problem in problems:  # `for` is only an advisory, since every list is finite.
-                yield (advisory if problem.endswith(FOR) else warned)(problem)
+            yield from problems
         elif handlers:
             text = f"termination: all {len(handlers)} handlers structurally terminate"
             yield passed(text, CheckSubject("all handlers terminate"))

@@ -31,7 +31,6 @@ from .report import (
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
 _SHORT = 3  # A shorter machine name is not used as a noun.
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
-_REASON = re.compile(" can (fail with|be rejected).*")
 _SILENT = ("covered by the deadlock verdict", "covered by its verdict")
 STUCK = "the state graph has no deadlocks"
 _PAGE = "to bound a list, select its rows by a field and end with `|> take(20)`"
@@ -96,8 +95,7 @@ def _deduplicate(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield the findings, dropping failing calls that repeat an earlier reason."""
     reported = set()
     for finding in findings:
-        found = _REASON.search(finding.sentence)
-        reason = found[0] if found else ""
+        reason = finding.call_outcome
         if finding.prop or not reason or reason not in reported:
             yield finding
         reported.add(reason)
@@ -206,7 +204,7 @@ def _sentence(verdict: PropertyVerdict, what: str) -> str:
     path = verdict.counter_example
     if verdict.prop is None or not path:
         return verdict.message
-    if verdict.message.startswith("holds on one node"):
+    if verdict.fails_only_on_replicas:
         return f"{verdict.message}: {' → '.join(path)}"
     if verdict.prop.kind == "deadlock_free":
         return f"{with_article(what)} gets stuck in '{path[-1]}': no transition leaves this state"

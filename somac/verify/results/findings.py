@@ -47,6 +47,8 @@ class Finding(Frozen):
     remarks: tuple[tuple[str, str], ...] = ()
     facts: str = ""  # what its proof assumes about stored data, for a node to validate
     scope: str = ""  # what qualifies the verdict, such as "for the state graph"
+    call_outcome: str = ""  # how a failing call ends; the summary shows one call for each
+    consistency: str | None = None  # the weakest level of the replicated cells that it reads
 
     @property
     def fails_strict(self) -> bool:

@@ -104,6 +104,7 @@ class PropertyVerdict(Frozen):
     calls: tuple[str, ...] = ()
     example: Any = field(default=None, compare=False)
     remarks: tuple[tuple[str, str], ...] = field(default=(), compare=False)
+    fails_only_on_replicas: bool = False
 
     def on(self, prop: TemporalProperty | None, caveat: str = "") -> PropertyVerdict:
         """Return a copy tied to `prop`. A `caveat` makes it inconclusive, with that message."""

@@ -110,6 +110,8 @@ class MergeResult:
     """The number of writes to tables that this program does not have."""
     rejection: str = ""
     """If all writes were rejected, the reason, for the log. The sender must retain them."""
+    rejected_writer: str = ""
+    """The node whose clock has caused the rejection."""
 
 
 class Replica:
@@ -345,7 +347,8 @@ class Replica:
                     f"writes of '{latest[2]}' are {ahead // 1000} s ahead of this node's clock: "
                     f"they will be accepted in {(ahead - MAX_CLOCK_DRIFT_MS) // 1000} s, "
                     "or once this clock is corrected"
-                )
+                ),
+                rejected_writer=latest[2],
             )
         result = MergeResult(stale=[])
         changes: dict[tuple[str, str], KeyChange] = {}

@@ -50,7 +50,7 @@ class BatchInbox:
         self._durable: dict[str, int] = load_received(store)
         """Per origin, the last batch that is durable here, which is what gets acknowledged."""
         self._acks_due: dict[str, bool] = {}
-        self._last_rejection = ""
+        self._last_rejected_writer: str | None = None
         self.current: dict[str, str] = {}
         """Per member, its last announced origin. Its earlier origins will never send again."""
         self._first: dict[str, int] = {}
@@ -161,7 +161,7 @@ class BatchInbox:
         rows = {(RECEIVED, origin): str(number)}
         merged = self._context.replica.merge(self._context.unseen_writes(batch.writes), rows)
         if merged.rejection:
-            self._reject(merged.rejection)
+            self._reject(merged.rejected_writer, merged.rejection)
             return False
         self._store.applied(rows)
         if merged.lacking:
@@ -177,11 +177,11 @@ class BatchInbox:
         self._listener.applied(batch)
         return True
 
-    def _reject(self, reason: str) -> None:
+    def _reject(self, writer: str, reason: str) -> None:
         # Log each cause once.
-        if reason.split(" are ")[0] != self._last_rejection.split(" are ")[0]:
+        if writer != self._last_rejected_writer:
             self._context.log(f"warning: cluster: {reason}")
-        self._last_rejection = reason
+        self._last_rejected_writer = writer
 
     def waiting(self) -> dict[str, Batch]:
         """Return the first buffered batch of each origin."""

@@ -35,7 +35,6 @@ FAREWELL_SECONDS = 1.0
 """How long a graceful close may take to send the queued messages."""
 
 HUNG_UP = "connection closed during the handshake"
-_NO_TLS = "TLS handshake failed"
 _OPTIONS = (
     ("TCP_KEEPIDLE", 10),
     ("TCP_KEEPINTVL", 5),
@@ -53,6 +52,10 @@ class LinkError(Exception):
     def __init__(self, reason: str, speaks_http: bool = False) -> None:
         super().__init__(reason)
         self.speaks_http = speaks_http
+
+
+class CertificateError(LinkError):
+    """The TLS handshake failed, because a certificate was invalid or missing."""
 
 
 class Channel:
@@ -328,7 +331,7 @@ async def perform_handshake(
         if isinstance(error, trio.TooSlowError):
             raise LinkError("handshake timed out") from error
         if isinstance(error, (HandshakeError, FrameError, *_LOST)):
-            raise LinkError(_failure_reason(error, protection, http), http) from error
+            raise _link_error(error, protection, http) from error
         raise
 
 
@@ -362,11 +365,11 @@ def _is_plain_http(error: BaseException) -> bool:
     )
 
 
-def _failure_reason(error: BaseException, protection: BusSecurity, http: bool) -> str:
+def _link_error(error: BaseException, protection: BusSecurity, http: bool) -> LinkError:
     if http:
-        return "the port serves HTTP, not the bus"
+        return LinkError("the port serves HTTP, not the bus", speaks_http=True)
     if not isinstance(error, _LOST):
-        return str(error)
+        return LinkError(str(error))
     cause = error.__cause__
     if isinstance(cause, ssl.SSLError) or protection.tls is not None:
         detail = (
@@ -374,13 +377,8 @@ def _failure_reason(error: BaseException, protection: BusSecurity, http: bool) -
             or getattr(cause, "reason", "")
             or "connection closed"
         )
-        return f"{_NO_TLS} ({str(detail).replace('_', ' ').lower()})"
-    return HUNG_UP
-
-
-def is_certificate_failure(reason: str) -> bool:
-    """Return whether a link failed because a certificate was invalid or missing."""
-    return reason.startswith(_NO_TLS)
+        return CertificateError(f"TLS handshake failed ({str(detail).replace('_', ' ').lower()})")
+    return LinkError(HUNG_UP)
 
 
 def keep_alive(stream: trio.SocketStream, unanswered_ms: int) -> None:

@@ -40,11 +40,11 @@ from ..protocols.wire.transport_security import BusSecurity, is_loopback
 from .channel import (
     FAREWELL_SECONDS,
     HUNG_UP,
+    CertificateError,
     Channel,
     LinkError,
     dial,
     innermost_error,
-    is_certificate_failure,
     perform_handshake,
 )
 from .program_fingerprint import ITSELF, peer_rejection_reason
@@ -538,7 +538,7 @@ class Bus:
                 try:
                     channel = await self._dial(target, address)
                 except LinkError as error:
-                    self._record_rejection(address, str(error))
+                    self._record_rejection(address, error)
                     if error.speaks_http and target == address:
                         target = bus_address_for(address) or address
                         continue
@@ -571,12 +571,13 @@ class Bus:
                 return channel
         return None
 
-    def _record_rejection(self, address: str, reason: str) -> None:
+    def _record_rejection(self, address: str, error: LinkError) -> None:
         """Record why a dial was rejected, for the readiness status. Ignore unreachable peers."""
+        reason = str(error)
         rejection = reason.removeprefix("refused: ")
         if rejection == NOT_AUTHENTICATED:
             self.distrust = f"{address} uses a different cluster secret"
-        elif is_certificate_failure(reason):
+        elif isinstance(error, CertificateError):
             self.distrust = f"{address}: {reason}"
         elif reason == HUNG_UP and self._protection.tls is not None:
             self.distrust = (

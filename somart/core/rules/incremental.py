@@ -33,14 +33,17 @@ class Violation(SomaError):
     """The rejection of a transaction by a rule."""
 
     is_violation = True
+    failed_check = "requirement"
 
-    def __init__(self, title: str, advice: str = "") -> None:
-        super().__init__(require_failed(f"{title} violated{advice}").message, REQUIRE_FAILED)
+    def __init__(self, rule_kind: str, title: str, advice: str = "") -> None:
+        rejection = require_failed(f"{title} violated{advice}")
+        super().__init__(rejection.message, REQUIRE_FAILED)
+        self.requirement = rejection.requirement
         self.title = title
         self.status = 409
-        if title.startswith(f"{RULE} "):  # the other titles name slots
+        if rule_kind == RULE:  # the other titles name slots
             self.client_message = f"the request violates the {title}"
-        elif title.startswith(FOREIGN_KEY):
+        elif rule_kind == FOREIGN_KEY:
             self.client_message = "the request refers to a missing item, or removes one in use"
 
 
@@ -62,13 +65,14 @@ class IncrementalCheck:
         if self._condition.part.over == CHANGES:
             written = self._changes.get(self._condition.tables[0][0].table, ())
             if any(await for_all(self._condition.change_problem, list(written))):
-                raise Violation(self._condition.rule.title)
+                raise Violation(self._condition.rule.kind, self._condition.rule.title)
             return
         rule = self._condition.rule
         slot = self._condition.tables[0][0].slot if rule.kind == FOREIGN_KEY else None
         guard = slot.references.get(rule.name) if slot else None
         if guard is not None and await fetched(guard.is_violated):
-            raise Violation(rule.title)  # here, so that it cannot be told from a missing row
+            # It is raised here, so that it cannot be told from a missing row.
+            raise Violation(rule.kind, rule.title)
         for at, sources in enumerate(self._condition.tables):
             for source in sources:
                 if keys := self._changes.get(source.table):
@@ -84,7 +88,7 @@ class IncrementalCheck:
         self._tested.update(new)
         for one, problem in zip(new, await for_all(self._condition.evaluate, new), strict=True):
             if problem and not await self._is_excused(one):
-                raise Violation(self._condition.rule.title)
+                raise Violation(self._condition.rule.kind, self._condition.rule.title)
 
     # --- affected ids -----------------------------------------------------------------------------
 

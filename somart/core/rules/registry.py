@@ -230,10 +230,10 @@ class Rules(LoopExtension):
             try:  # Handlers may have violated the rule since it was validated.
                 await IncrementalCheck(condition, changes, is_suspect=True).run()
             except Violation:
-                raise Violation(constraint.title, advice) from None
+                raise Violation(condition.rule.kind, constraint.title, advice) from None
         for title, check in self._state_checks.items():
             if await check.rejects(changes):
-                raise Violation(title, advice)
+                raise Violation(RULE, title, advice)
 
     def forget_unenforced(self, transaction: Transaction) -> None:
         """Have what no commit checks validated again, after writes that bypass the handlers."""

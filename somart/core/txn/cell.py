@@ -16,7 +16,7 @@ from typing import Any, ClassVar, Literal, NoReturn, Protocol, TypeVar
 
 from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
-from ..errors import FAILURES, as_soma_error, several_transactions, type_error
+from ..errors import FAILURES, as_soma_error, delegation_failed, several_transactions, type_error
 from ..model.calendar_schedule import Calendar
 from ..model.migration_spec import MigrationSpec
 from ..model.policy_spec import PROTECTED, AudienceSpec, PolicySpec
@@ -671,8 +671,6 @@ def handler_info(body: Callable[..., Any]) -> HandlerInfo | None:
     return info if type(info) is HandlerInfo else None
 
 
-_DELEGATED = "delegate error: "
-
 CELL_ATTRIBUTES = frozenset({*dir(Cell), *Cell.__annotations__})
 """Names that the members of a generated cell must not use."""
 
@@ -686,9 +684,9 @@ def _check_call(info: HandlerInfo, args: tuple[Value, ...]) -> None:
 
 def _delegate_failed(error: Exception) -> NoReturn:
     failure = as_soma_error(error)
-    if failure.message.startswith(_DELEGATED * DELEGATE_PREFIXES):
+    if failure.delegations >= DELEGATE_PREFIXES:
         raise failure
-    raise type_error(f"{_DELEGATED}{failure}") from error
+    raise delegation_failed(failure) from error
 
 
 def _with_method(declaration: Any, method: str, function: Any, facts: dict[str, Any]) -> Any:

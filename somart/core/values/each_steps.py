@@ -11,7 +11,7 @@ from functools import wraps
 from inspect import isawaitable
 from typing import Any, NamedTuple
 
-from ..errors import CONFLICT, REQUIRE_FAILED, TYPE, UNKNOWN, SomaError, required_reason, type_error
+from ..errors import CONFLICT, REQUIRE_FAILED, TYPE, UNKNOWN, SomaError, type_error
 from . import Value, text
 
 Continuation = Callable[..., "Steps"]
@@ -81,6 +81,7 @@ class Steps:
             if (reason := _reason_for_clients(cause)) is not None:
                 failure.client_message = f"{where}: {reason}" if reason else where
             failure.stored = stored
+            failure.failed_check = cause.failed_check
             if cause.kind == TYPE:
                 failure.status = cause.status
         failure.partial = cause.partial or begun or stored > 0
@@ -102,7 +103,7 @@ def _reason_for_clients(cause: SomaError) -> str | None:
     """Return what clients learn of a rejection, which may be "". Other errors give None."""
     if cause.value is not None:
         return text(cause.value)
-    reason = cause.client_message or required_reason(cause)
+    reason = cause.client_message or cause.required_reason
     return reason if reason or cause.kind in (REQUIRE_FAILED, CONFLICT) else None
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError, required_reason
+from ...errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 from ...values import text
 
 _BY_KIND = {
@@ -19,7 +19,7 @@ def client_message(error: SomaError) -> str | None:
     """
     if error.value is not None or error.is_concealed:
         return None
-    return error.client_message or required_reason(error) or _BY_KIND.get(error.kind)
+    return error.client_message or error.required_reason or _BY_KIND.get(error.kind)
 
 
 def reason_of(error: SomaError) -> str:

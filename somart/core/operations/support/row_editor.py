@@ -13,6 +13,7 @@ from ...executor.audit.edit_log import CHANGED, DELETED, Author
 from ...executor.audit.masking import MASK
 from ...executor.audit.operator_writes import finish_operator_write
 from ...executor.audit.slot_view import Row, SlotView
+from ...rules.incremental import Violation
 from ...txn.slots.unique_fields import field_path
 from ...txn.transaction import CURRENT, fetched, repeatable
 from ...validation.violations import ConstraintViolation
@@ -130,8 +131,7 @@ class RowEditor:
                 return Rejection(422, _CONCEALED if _has_secrets(view, row) else error.message)
             if error.kind != REQUIRE_FAILED:
                 raise
-            message = error.message.removeprefix("require failed: ")
-            return Rejection(409, message, self._fields_at_fault(error))
+            return Rejection(409, error.bare_message, self._fields_at_fault(error))
         return self._effects()
 
     def _effects(self) -> Effects:
@@ -144,10 +144,10 @@ class RowEditor:
     def _fields_at_fault(self, error: SomaError) -> dict[str, str]:
         """Return the fields of the foreign key or the `unique` that an error is about."""
         for reference in ForeignKeys(self._app, self._view).outgoing:
-            if f"{reference.title} violated" in error.message:
+            if isinstance(error, Violation) and error.title == reference.title:
                 field = reference.path.partition(".")[0]
                 return {field: f"{reference.parent.name} has no such row"}
         for fields in self._view.decl.unique:
-            if f"unique({', '.join(fields)})" in error.message:
+            if tuple(fields) == error.duplicate_fields:
                 return {field_path(field)[0]: error.client_message for field in fields}
         return {}

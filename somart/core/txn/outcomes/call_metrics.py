@@ -25,7 +25,6 @@ from ...errors import (
     REQUIRE_FAILED,
     TOO_LARGE,
     SomaError,
-    required_reason,
     without_database,
 )
 from ...model.error_location import callers, locate
@@ -273,7 +272,7 @@ class CallMetrics:
         # Without source text, which may hold secrets and would enlarge every node's report.
         chain = () if rejection else callers(error, self._source_map)
         group.callers = tuple(line.partition(": ")[0] for line in chain)
-        message = without_database(required_reason(error)) or error.public_message
+        message = without_database(error.required_reason) or error.public_message
         group.message = printable(without_url_paths(message))[: limits.ERROR_SHOWN]
 
     def mark(self) -> None:

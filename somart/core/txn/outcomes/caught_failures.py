@@ -14,7 +14,7 @@ from functools import wraps
 from inspect import isawaitable
 
 from ...base import limits
-from ...errors import SomaError, as_soma_error, error_status, type_error
+from ...errors import CONSTRAINT_VIOLATED, SomaError, as_soma_error, error_status, type_error
 from ...ops import failed
 from ...values import Value
 from ..transaction import CURRENT, CaughtFailure
@@ -61,7 +61,7 @@ def failure_property(outcome: Value, name: str) -> Value:
     error = error_of(outcome)
     if name == "status":
         return error_status(error)
-    message = str(error).removeprefix("require failed: ").removesuffix(": constraint violated")
+    message = error.bare_message.removesuffix(CONSTRAINT_VIOLATED)
     return message if error.value is None else error.value
 
 

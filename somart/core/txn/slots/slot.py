@@ -18,6 +18,7 @@ from ...errors import (
     TYPE,
     as_soma_error,
     invalid_value,
+    invariant_violated,
     require_failed,
 )
 from ...model.index_spec import IndexSpec, parse_index
@@ -717,8 +718,7 @@ class Slot(ReleasedMethods):
             if holds is False and not (
                 source in self.excuses and self.excuses[source](table, written)
             ):
-                what = self._call_text(operation, key)
-                raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
+                raise invariant_violated(self.name, self._call_text(operation, key))
 
 
 def _secret_view(view: Callable[[], Transaction]) -> Transaction:

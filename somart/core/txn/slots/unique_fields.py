@@ -90,6 +90,7 @@ class UniqueFields:
                     f" another row has the same {' and '.join(self._named)}"
                 )
                 error.status = 409
+                error.duplicate_fields = tuple(self._named)
                 error.client_message = f"this {' and '.join(self._named)} is already in use"
                 raise error
 
