@@ -114,7 +114,14 @@ def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> 
     """Return a `✓ …` or `≈ …` note, which is not counted in the summary."""
     fix = "no action is needed"
     return Diagnostic(
-        code, Severity.NOTE, message, node.site, fix=fix, notes=tuple(notes), counted=False
+        code,
+        Severity.NOTE,
+        message,
+        node.site,
+        fix=fix,
+        notes=tuple(notes),
+        counted=False,
+        has_own_label=True,
     )
 
 

@@ -13,12 +13,11 @@ from ..frontend.editions import MANIFEST
 from ..frontend.source import NOWHERE, Source
 
 _UNREADABLE_MANIFEST = "E270"
-OWN_PREFIX = ("advisory: ", "✓ ", "≈ ")  # printed without a severity label
 
 
 def line(diagnostic: Diagnostic) -> str:
     """Format a diagnostic for the text report: `warning: …`, `note: …` or `error: …`."""
-    if diagnostic.message.startswith(OWN_PREFIX):
+    if diagnostic.has_own_label:
         return diagnostic.message
     return f"{diagnostic.severity.value}: {diagnostic.message}"
 
@@ -34,7 +33,7 @@ def full_report(diagnostics: Sequence[Diagnostic], footer: str = "", colour: boo
     lines = []
     for d in _errors_last(diagnostics):
         is_plain = d.severity is Severity.NOTE and not d.code.startswith("A")
-        if is_plain or d.message.startswith(OWN_PREFIX):
+        if is_plain or d.has_own_label:
             lines += [line(d), *d.notes]
         else:
             lines.append(render(d, colour=colour))

@@ -6,6 +6,7 @@ Compiler passes create diagnostics, `somac.frontend.diagnostic_renderer` renders
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
 
 from .base.lazy_dataclass import Frozen
@@ -38,6 +39,13 @@ class Diagnostic(Frozen):
     counted: bool = True
     foreign: bool = False  # it explains an idiom of another language
     edits: tuple[Edit, ...] = ()  # what `soma fix` changes in the file to keep the meaning in 2028
+    has_own_label: bool = False  # its message begins with a mark that replaces the severity
+    unknown_name: str = ""
+    suggestion: str | None = None  # the known name that an editor offers in its place
+
+    def about(self, unknown_name: str, suggestion: str | None = None) -> Diagnostic:
+        """Return the diagnostic with the name that it rejects, and the one that may be meant."""
+        return replace(self, unknown_name=unknown_name, suggestion=suggestion)
 
 
 class CompileError(Exception):

@@ -31,6 +31,7 @@ class Hole(Node):
     text: str
     expr: Expr | None = None
     error: str | None = field(default=None, compare=False)  # why parsing failed
+    expects_end: bool = field(default=False, compare=False, repr=False)  # it failed for want of `}`
 
 
 class Int(Node):

@@ -19,7 +19,6 @@ from .projects import load_importers
 from .symbol_index import CannotRename, Occurrence, Symbol, SymbolIndex, SymbolKind
 
 NAME = re.compile(r"[A-Za-z_]\w*\Z", re.ASCII)
-_SUGGESTION = re.compile(r"did you mean '([^']+)'")
 
 
 @dataclass(frozen=True)
@@ -56,18 +55,16 @@ def _token_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
 
 def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
     """Return a fix that applies the diagnostic's "did you mean" suggestion, if it has one."""
-    text = " ".join(filter(None, (diagnostic.message, diagnostic.hint, diagnostic.fix)))
-    suggestion = _SUGGESTION.search(text)
-    if suggestion is None or diagnostic.span is None or diagnostic.kind == "misspelt_type":
+    span, name, suggestion = diagnostic.span, diagnostic.unknown_name, diagnostic.suggestion
+    if span is None or not name or suggestion is None:
         return None
-    source, start = diagnostic.span.source.text, diagnostic.span.start
-    wrong = re.search(r"'([^']+)'|: (\w+)", diagnostic.message)
-    word = (wrong[1] or wrong[2]) if wrong else word_at(source, start)
-    offset = source.find(word, start, max(diagnostic.span.end, start + 200))
-    if not word or offset < 0:
+    # The span may cover only the keyword or the callee before the name.
+    whole_name = re.compile(rf"(?<!\w){re.escape(name)}(?!\w)")
+    written = whole_name.search(span.source.text, span.start, max(span.end, span.start + 200))
+    if written is None:
         return None
-    edit = Edit(offset, offset + len(word), suggestion[1])
-    return QuickFix(f"replace '{word}' with '{suggestion[1]}'", (edit,))
+    edit = Edit(written.start(), written.end(), suggestion)
+    return QuickFix(f"replace '{name}' with '{suggestion}'", (edit,))
 
 
 def occurrence_at(
@@ -109,7 +106,7 @@ def rename_everywhere(
     """Return the same as `rename`, for all programs that import the symbol's declaration."""
     changes = rename(found.symbol_index, at.symbol, new)
     declared = found.symbol_index.declaration(at.symbol)
-    is_local = at.symbol.kind is SymbolKind.VARIABLE and "param of" not in at.symbol.declaration
+    is_local = at.symbol.kind is SymbolKind.VARIABLE and not at.symbol.is_parameter
     if declared is None or is_local:  # other files may pass a parameter by name
         return changes
     file = Path(declared.source.path).resolve()

@@ -321,7 +321,11 @@ class _SymbolIndexer:
         symbol = self.variables.get(id(var))
         if symbol is None:
             symbol = Symbol(
-                SymbolKind.VARIABLE, var.name, body.name, f"{var.origin} of {body.name}"
+                SymbolKind.VARIABLE,
+                var.name,
+                body.name,
+                f"{var.origin} of {body.name}",
+                is_parameter=var.origin == "param",
             )
             self.variables[id(var)] = symbol
             declares = True

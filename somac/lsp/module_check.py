@@ -57,8 +57,10 @@ class ModuleCheck:
     def _may_be_declared_elsewhere(self, diagnostic: Diagnostic) -> bool:
         if diagnostic.code not in _UNKNOWN_NAMES or diagnostic.span is None:
             return False
-        written = set(_WORD.findall(diagnostic.span.text))
-        blamed = written.intersection(_WORD.findall(diagnostic.message))
+        blamed = set(_WORD.findall(diagnostic.span.text))
+        # An interpolation may have more unknown names than the one that is reported.
+        if diagnostic.unknown_name and diagnostic.code != "E208":
+            blamed &= set(_WORD.findall(diagnostic.unknown_name))
         return not blamed or not blamed.isdisjoint(self._other_words)
 
 

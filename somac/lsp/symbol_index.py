@@ -42,6 +42,7 @@ class Symbol:
     name: str
     owner: str = ""
     declaration: str = ""
+    is_parameter: bool = False
 
 
 @dataclass(frozen=True)

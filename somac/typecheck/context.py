@@ -388,9 +388,12 @@ class BodyContext:
         if near is None:
             fields = ", ".join(self.declarations.fields(first) or ())
             self.report(FIELD, node, message, f"use one of its fields: {fields}")
-        else:
+        elif self.flow.reachable:
             fix = f"write `{shown}.{near}`" if subject else f'write `"{near}"`'
-            self.report(FIELD, node, f"{message} (did you mean '{near}'?)", fix)
+            message += f" (did you mean '{near}'?)"
+            self.mismatches.append(
+                Mismatch(FIELD, node.site, message, fix, unknown_name=name, suggestion=near)
+            )
 
 
 def truth_test(found: Type) -> str | None:

@@ -29,6 +29,8 @@ class Mismatch(NamedTuple):
     message: str
     fix: str
     cause: int = 0
+    unknown_name: str = ""
+    suggestion: str | None = None
 
 
 class Trap(NamedTuple):
@@ -45,6 +47,7 @@ class Trap(NamedTuple):
     fix: str = ""
     by_truthiness: bool = False  # whether older editions read this condition as `if` does
     edits: tuple[Edit, ...] = ()
+    is_unchecked_name: bool = False  # whether a lost type lets any name pass for a field
 
 
 class ComputedName(NamedTuple):

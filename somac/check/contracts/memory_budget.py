@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from somart.core.base.units import format_size
 
@@ -208,8 +208,9 @@ def _verdict(
             " the proof is incomplete:"
         )
         fix = f"bound these calls in cell '{cell.name}', or treat the budget as an estimate"
-        found = warning("W196", "\n".join((message, *shown)), entry, fix)
-        return found
+        return replace(
+            warning("W196", "\n".join((message, *shown)), entry, fix), has_own_label=True
+        )
     if peak.total > budget:
         return error(
             "E195",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
@@ -131,7 +131,7 @@ def _price(
 def _advisory(cell: n.Cell, section: n.Cost, axis: str, why: str) -> Diagnostic:
     fix = f"give every think() of cell '{cell.name}' `max_tokens` and every while [loop_bound(N)]"
     message = f"advisory: cost: '{axis}' bound is advisory — {why}"
-    return warning("W193", message, section, fix)
+    return replace(warning("W193", message, section, fix), has_own_label=True)
 
 
 def _within(section: n.Cost, axis: str, peak: int, limit: int, context: CheckContext) -> Diagnostic:

@@ -98,7 +98,8 @@ def _unknown(name: str, what: str, known: Iterable[str], node: n.Node) -> Diagno
     near = misspelt(name, known)
     if near is not None:
         message = f"{what} is not checked (did you mean '{near}'?)"
-        return error("E142", "promise_violation", message, node, f"write `{near}`")
+        fix = f"write `{near}`"
+        return error("E142", "promise_violation", message, node, fix).about(name, near)
     message = f"{what} is not a structural promise, so it is not checked"
     return advice("A142", message, node, f"write one of {', '.join(sorted(known))}")
 

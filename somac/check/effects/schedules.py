@@ -49,7 +49,7 @@ def _check_state_timeout(
         hint = f"did you mean '{near}'?" if near else "name a state of this cell's own machine"
         yield error(
             "E292", "other", f"no state machine of this cell has a state '{state}'", after, hint
-        )
+        ).about(state, near)
     elif len(having) > 1:
         names = " and ".join(f"'{machine.name}'" for machine in having)
         hint = "rename the state in one of the machines"

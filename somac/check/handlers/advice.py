@@ -137,7 +137,7 @@ def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diag
                 node,
                 f"write `{near}`" if near else f"declare variant '{node.name}' in a `cell type`",
                 f"did you mean '{near}'?" if near else None,
-            )
+            ).about(node.name, near)
 
 
 def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:

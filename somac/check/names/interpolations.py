@@ -87,7 +87,7 @@ def _check_interpolation(
         fix = f"define the name, or write a literal brace as `{brace}`"
         yield Diagnostic(
             "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
-        )
+        ).about(first.name, first.finding.suggestion)
         return
     if not fills and _misspelt(first, part):
         yield Diagnostic(
@@ -98,7 +98,7 @@ def _check_interpolation(
             hint=f"did you mean '{first.near}'?",
             fix=f'write `{first.near}`, or split the string for literal braces: "{{" +'
             f' "{first.name}}}"',
-        )
+        ).about(first.name, first.near)
         return
     yield advice(
         "A301",
@@ -106,7 +106,7 @@ def _check_interpolation(
         part,
         "define the variable before this string, unless it is a placeholder for `render`",
         first.finding.hint,
-    )
+    ).about(first.name, first.finding.suggestion)
 
 
 def _late_call(names: NameChecker, expr: n.Expr) -> str | None:

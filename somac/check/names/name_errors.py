@@ -148,7 +148,7 @@ class NameChecker:
 
     def _unknown_variable(self, node: n.Node, name: str) -> Diagnostic:
         hint: str | None
-        foreign = None
+        foreign = near = None
         bound = {var.name for var in self.resolution.scopes(self.body).all_variables}
         known = bound | self.program.variants.keys() | self.context.slot_names
         if bare_name(name) in self.context.slot_names:
@@ -171,7 +171,7 @@ class NameChecker:
         if not self.body.cell.is_test_file:
             fix = f"{fix} in cell '{self.body.cell.name}'"
         found = self._error("E201", f"undefined variable: {name}", node, fix, hint)
-        found = _with_hint(found, foreign)
+        found = _with_hint(found.about(name, near), foreign)
         self.unresolved.append(UnresolvedName(name, known, found))
         return found
 
@@ -210,12 +210,12 @@ class NameChecker:
             and not BUILTINS[name].pipe
         ):
             fix = f"write `{name}(…)` with the value as its first argument"
-            yield self._error("E202", f"undefined function: {name}", node, fix)
+            yield self._undefined_function(node, name, fix)
         elif isinstance(target, UnresolvedCall) and name not in self.handlers_below:
             yield self._unknown_function(node, name, len(args))
         elif isinstance(target, UnresolvedCall) and self._is_in_migration_file():
             fix = "a migration file cannot call the program: copy the handler into its `migrate`"
-            yield self._error("E202", f"undefined function: {name}", node, fix)
+            yield self._undefined_function(node, name, fix)
 
     def _is_in_migration_file(self) -> bool:
         return self.body.root.span.source in self.resolution.program.migration_files
@@ -253,17 +253,17 @@ class NameChecker:
             return self._unknown_handler(node, *name.split("."))
         if name in IN_TESTS and self.body.cell.kind == "test" and self.body.kind != "test":
             fix = f'call `{name}` in a `test "…" {{ … }}` block, or in a helper that one calls'
-            return self._error("E202", f"undefined function: {name}", node, fix)
+            return self._undefined_function(node, name, fix)
         if name == "assert" and self.body.cell.kind == "test":
             fix = "write `assert condition`, without parentheses"
-            return self._error("E202", f"undefined function: {name}", node, fix)
+            return self._undefined_function(node, name, fix)
         near = nearest(name, self.handlers_below | BUILTINS.keys())
         if (
             name not in NATIVE
             and not misspelt(name, self.handlers_below)
             and (foreign := library_hint(name))
         ):
-            return foreign.added_to(self._error("E202", f"undefined function: {name}", node, ""))
+            return foreign.added_to(self._undefined_function(node, name, ""))
         if name in NATIVE:
             hint: str | None = f"'{name}' exists only in [native] handlers"
             owner = "a cell" if self.body.cell.is_test_file else f"cell '{self.body.cell.name}'"
@@ -276,7 +276,11 @@ class NameChecker:
             elif not near:
                 fix = f"{fix} in a cell, or as a helper in a `cell test`"
         meant = f" (did you mean '{near}'?)" if near and hint is None else ""
-        return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint)
+        undefined = self._error("E202", f"undefined function: {name}{meant}", node, fix, hint)
+        return undefined.about(name, near if meant else None)
+
+    def _undefined_function(self, node: n.Node, name: str, fix: str) -> Diagnostic:
+        return self._error("E202", f"undefined function: {name}", node, fix).about(name)
 
     def _unknown_handler(self, node: n.Node, cell: str, name: str) -> Diagnostic:
         near = nearest(name, handlers_of(self.program.qualifiers[cell]))
@@ -296,7 +300,8 @@ class NameChecker:
             message = f"delegate error: no handler found for signal '{name}' in cell '{cell_name}'"
             fix = f"add `on {name}(…)` to cell '{cell_name}'"
             hint = f"did you mean '{near}'?" if near else None
-            yield self._error("E207", message, node, fix, hint)
+            unknown = name if cells else cell_name
+            yield self._error("E207", message, node, fix, hint).about(unknown, near)
         elif not targets[0].takes(len(args) - 2):
             message = f"delegate error: {arity_message(targets[0], len(args) - 2)}"
             fix = f'pass {len(targets[0].params)} argument(s) after "{name}"'
@@ -344,8 +349,10 @@ class NameChecker:
             if slot.type.name == "List":
                 hint = f"a List slot is append-only; read it with `{slot.name}.list`"
                 fix = "to change or remove items, use a Map slot"
+                near = None
                 foreign = foreign if foreign and foreign.name == "slot-length" else None
-            yield _with_hint(self._error("E204", message, node, fix, hint), foreign)
+            unknown = self._error("E204", message, node, fix, hint).about(node.name, near)
+            yield _with_hint(unknown, foreign)
         elif got < operation.arguments:
             fix = f"call `{slot.name}.{node.name}` with {operation.arguments} argument(s)"
             yield self._error("E203", operation.missing, node, fix)
@@ -396,7 +403,8 @@ class NameChecker:
         fix = f"use one of {', '.join(argument_counts.METHODS)}, or define `on {name}(…)`"
         if name in BUILTINS or name in self.handlers_below:
             hint, fix = f"`{name}` is a function, not a method", f"write `value |> {name}(…)`"
-        found = self._error("E204", f"unknown method '{name}'", node, fix, hint)
+            near = None
+        found = self._error("E204", f"unknown method '{name}'", node, fix, hint).about(name, near)
         yield _with_hint(found, None if name in self.handlers_below else library_hint(name))
 
     def _has_unknown_root(self, node: n.Node) -> bool:
@@ -451,7 +459,7 @@ def _hidden_by_try(near: str, finding: Diagnostic) -> Diagnostic:
         finding.span,
         fix=f"write `{near}`",
         counted=False,
-    )
+    ).about(finding.unknown_name, near)
 
 
 def variant_signature(decl: n.VariantDecl) -> str:

@@ -45,7 +45,7 @@ def _check_initial_state(machine: n.Machine) -> Iterator[Diagnostic]:
             machine,
             f"write `initial: {near or sorted(sources)[0]}`, or add `{machine.initial} -> …`",
             **({"hint": f"did you mean '{near}'?"} if near else {}),
-        )
+        ).about(machine.initial, near)
 
 
 # --- targets -------------------------------------------------------------------------------------
@@ -98,8 +98,8 @@ def _unknown(
     hint = f"did you mean '{near}'?" if near else _format_states(sorted(known))
     typed = any(machine.type is not None for machine in machines)  # already reported as E183
     if typed or tried:
-        return advice("A306", message, node, fix, hint)
-    return error("E230", "other", message, node, fix, hint=hint)
+        return advice("A306", message, node, fix, hint).about(state, near)
+    return error("E230", "other", message, node, fix, hint=hint).about(state, near)
 
 
 def _undeclared(state: str, node: n.Node) -> Diagnostic:
@@ -203,4 +203,5 @@ def _unknown_state(text: str, node: n.Node, known: set[str], owner: n.Cell) -> D
     near = nearest(text, known)
     message = f"cell '{owner.name}' has no state '{text}'"
     fix = f'write "{near}"' if near else f"compare with one of {', '.join(sorted(known))}"
-    return advice("A344", message, node, fix, f"did you mean '{near}'?" if near else None)
+    hint = f"did you mean '{near}'?" if near else None
+    return advice("A344", message, node, fix, hint).about(text, near)

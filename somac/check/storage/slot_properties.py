@@ -225,7 +225,7 @@ def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnos
         node.span,
         "invalid_properties",
         fix=f"write `{near}`",
-    )
+    ).about(word, near)
 
 
 def misspelt_on_slots(program: Program) -> tuple[Diagnostic, ...]:

@@ -112,7 +112,7 @@ def _changed_braces(
             )
     holes = _holes(literal, legacy=True) if any(" " in value[a:b] for a, b in kept) else []
     for hole in holes:
-        if hole.span in evaluated and (hole.error or "").startswith("expected '}'"):
+        if hole.span in evaluated and hole.expects_end:
             message = f"only the first expression of '{{{hole.text}}}' is evaluated"
             yield trap("A424", message, hole, interpolation_fix(hole))
     if "{{" not in value and kept == [one for one in braces.pieces(value) if type(one) is tuple]:

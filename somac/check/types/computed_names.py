@@ -13,7 +13,6 @@ from ...plan.choices import is_listed, string_choices
 from ...plan.pipelines import pipelines_of
 from ...typecheck.context import quoted
 from ...typecheck.findings import ComputedName, Trap
-from ...typecheck.precision.lost_types import UNCHECKED_NAME
 from ..context import CheckContext, advice
 
 
@@ -38,7 +37,7 @@ def check_computed_names(context: CheckContext) -> Iterator[Diagnostic]:
 
 def without_listed_names(context: CheckContext, lost: list[Trap]) -> list[Trap]:
     """Drop the warning that a name is unchecked where the program limits it to a few choices."""
-    unchecked = {id(trap.node) for trap in lost if UNCHECKED_NAME in trap.message}
+    unchecked = {id(trap.node) for trap in lost if trap.is_unchecked_name}
     if not unchecked:
         return lost
     code = pipelines_of(context.program).code

@@ -89,7 +89,7 @@ def check_types(context: CheckContext) -> Iterator[Diagnostic]:
     """Report misspelled types, inconsistent records and defaults of the wrong type."""
     for ref, suggestion in misspellings(context.program):
         message = f"unknown type '{ref.name}' (did you mean '{suggestion}'?)"
-        yield error("E184", "misspelt_type", message, ref, f"write `{suggestion}`")
+        yield error("E184", "misspelt_type", message, ref, f"write `{suggestion}`").about(ref.name)
     yield from _unknown_types(context)
     yield from _records(context.program)
     for cell in context.program.all_cells:
@@ -124,13 +124,17 @@ def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
     known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
     if name in FORMATTED:
-        return advice("A449", message, node, f"use edition 2028, in which `{name}` is built in")
+        fix = f"use edition 2028, in which `{name}` is built in"
+        return advice("A449", message, node, fix).about(name)
     if isinstance(node, n.Record):
-        return advice("A449", message, node, f"declare `cell type {name}`, or remove the name")
+        fix = f"declare `cell type {name}`, or remove the name"
+        return advice("A449", message, node, fix).about(name)
     if near is not None and len(name) >= _SHORTEST:
         message += f" (did you mean '{near}'?)"
-        return advice("A449" if strict else "A345", message, node, f"write `{near}`")
-    found = advice("A449", message, node, f"declare `cell type {name}`, or write `Any`")
+        code = "A449" if strict else "A345"
+        return advice(code, message, node, f"write `{near}`").about(name, near)
+    fix = f"declare `cell type {name}`, or write `Any`"
+    found = advice("A449", message, node, fix).about(name)
     edit = Edit(node.span.start, node.span.start + len(name), "Any")
     return found if node.args or strict else replace(found, edits=(edit,))
 

@@ -34,15 +34,16 @@ def with_type_errors(
     mismatches = sorted(
         context.types.mismatches, key=lambda one: (one.kind == INFERRED, one.kind == ABSENT)
     )
-    for code, span, message, fix, _ in mismatches:
+    for code, span, message, fix, _, unknown_name, suggestion in mismatches:
         line = _line(span)
         if line in reported:
             continue
         reported.add(line)
         if line not in advised:
-            result.append(
-                Diagnostic(code, Severity.WARNING, message, span, "type", fix=fix, counted=False)
+            mismatch = Diagnostic(
+                code, Severity.WARNING, message, span, "type", fix=fix, counted=False
             )
+            result.append(mismatch.about(unknown_name, suggestion))
         elif context.program.has.type_errors:
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
     if not context.program.has.trap_errors:

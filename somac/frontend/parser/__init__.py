@@ -24,7 +24,7 @@ from ..source import Source, Span
 from ..syntax.foreign_syntax import explain_syntax_errors
 from ..syntax.lexer import ScanResult, SyntaxProblem, describe_token, scan
 from .ast_builder import AstBuilder, InvalidSyntax
-from .error_hints import hint_for
+from .error_hints import hint_for, meant_keyword
 from .error_recovery import Brackets
 from .expected_tokens import expectation
 from .parse_tree import RuleMismatch
@@ -87,6 +87,8 @@ def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
         span,
         hint=problem.hint,
         fix=problem.fix,
+        unknown_name=span.text if problem.suggestion else "",
+        suggestion=problem.suggestion,
     )
 
 
@@ -183,7 +185,8 @@ class _Parser:
         token = self.scan.tokens[index]
         message = f"expected 'cell', found {describe_token(self.scan, index)}"
         hint = hint_for("item", self.scan, index)
-        self.report(SyntaxProblem("E010", message, token.start, token.end, hint))
+        meant = meant_keyword("item", self.scan, index)
+        self.report(SyntaxProblem("E010", message, token.start, token.end, hint, suggestion=meant))
 
     def mismatch(self, mismatch: RuleMismatch) -> SyntaxProblem:
         index = self.scan.token_at(mismatch.position)
@@ -195,7 +198,8 @@ class _Parser:
             return SyntaxProblem(code, message, end, end, hint_for(mismatch.rule, self.scan, index))
         token = self.scan.tokens[index]
         hint = hint_for(mismatch.rule, self.scan, index)
-        return SyntaxProblem(code, message, token.start, token.end, hint)
+        meant = meant_keyword(mismatch.rule, self.scan, index)
+        return SyntaxProblem(code, message, token.start, token.end, hint, suggestion=meant)
 
     def next_item(self, index: int) -> int:
         """Return the index of the first token at or after `index` that starts an item."""

@@ -1374,7 +1374,8 @@ def interpolate(
             continue
         text, places = value[piece[0] + 1 : piece[1]], offsets[piece[0] : piece[1] + 2]
         if piece[1] == len(value):
-            parts.append(n.Hole(text, None, _UNCLOSED, span=Span(source, places[0], places[-1])))
+            span = Span(source, places[0], places[-1])
+            parts.append(n.Hole(text, None, _UNCLOSED, expects_end=True, span=span))
         else:
             parts.append(_parse_interpolation(source, text, places, legacy))
     return _merged(parts)
@@ -1419,9 +1420,10 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], lega
     except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)
         at_end = index >= len(scanned.tokens)
-        what = "'}'" if mismatch.rule in ("END", "item") else expectation(mismatch.rule, False)[1]
+        expects_end = mismatch.rule in ("END", "item", "RBRACE")
+        what = "'}'" if expects_end else expectation(mismatch.rule, False)[1]
         found = "'}'" if at_end else describe_token(scanned, index)
-        return n.Hole(text, None, f"expected {what}, found {found}", span=span)
+        return n.Hole(text, None, f"expected {what}, found {found}", expects_end, span=span)
     except InvalidSyntax as rejected:
         return n.Hole(text, None, rejected.problem.message, span=span)
     return n.Hole(text, expr, span=span)

@@ -74,10 +74,12 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     declared = scan.word(index + 1) == ":" and scan.word(index - 1) in ("(", ",", "{")
     if (rule in _NAME_RULES or declared) and word in RESERVED:
         return f"`{word}` is a keyword and cannot be a name"
+    if near := meant_keyword(rule, scan, index):
+        return f"did you mean '{near}'?"
     if rule in ("CELL_END", "section"):
-        return _closest(word, _SECTIONS)
+        return None
     if rule == "item":
-        return _closest(word, ["cell", "protocol"]) or _MISPLACED.get(word)
+        return _MISPLACED.get(word)
     if rule.startswith("type") and word == "(":
         return "only the key of a Map slot can have a tuple type: declare a record, or write `List`"
     if rule == "DOT" and scan.word(index - 2) == "=":
@@ -91,7 +93,7 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     if word in COMPARISONS:
         return "comparisons cannot be chained: use `&&`"
     if rule == "BLOCK_END" and index and (near := _closest(scan.word(index - 1), _STATEMENTS)):
-        return near
+        return f"did you mean '{near}'?"
     if scan.tokens[index].kind == "percent":
         return "a `%` directly after a number is a percentage: write `7 % 3`"
     if word == "in" and "each" in (scan.word(index - 2), scan.word(index - 3)):
@@ -101,6 +103,13 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     if word == "=" and rule != "BLOCK_END":
         return None
     return _WORDS.get(word) or _SIGNS.get(word)
+
+
+def meant_keyword(rule: str, scan: ScanResult, index: int) -> str | None:
+    """Return the keyword of a section or an item that the token at `index` resembles."""
+    if rule in ("CELL_END", "section"):
+        return _closest(scan.word(index), _SECTIONS)
+    return _closest(scan.word(index), ["cell", "protocol"]) if rule == "item" else None
 
 
 def _is_in_braces_of_rule(scan: ScanResult, index: int) -> bool:
@@ -130,7 +139,7 @@ def _closest(word: str, candidates: list[str]) -> str | None:
     if word in candidates:
         return None
     near = get_close_matches(word, candidates, 1, 0.7)
-    return f"did you mean '{near[0]}'?" if near else None
+    return near[0] if near else None
 
 
 # --- Keywords in interpolations -------------------------------------------------------------------

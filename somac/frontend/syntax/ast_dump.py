@@ -6,7 +6,7 @@ from dataclasses import fields
 
 from ..nodes import If, Node
 
-_UNSHOWN = frozenset(("name_span", "error", "digits", "is_tuple", "is_operand"))
+_UNSHOWN = frozenset(("name_span", "error", "expects_end", "digits", "is_tuple", "is_operand"))
 _SHOWN_IF_SET = frozenset(("optional", "partial", "sugar", "machine", "target"))
 
 

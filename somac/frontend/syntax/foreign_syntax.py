@@ -42,7 +42,7 @@ class Hint(NamedTuple):
     def added_to(self, diagnostic: Diagnostic) -> Diagnostic:
         """Return the diagnostic with this hint and its example."""
         fix = f"for example, `{self.example}`"
-        return replace(diagnostic, hint=self.message, fix=fix, foreign=True)
+        return replace(diagnostic, hint=self.message, fix=fix, foreign=True, suggestion=None)
 
 
 class HintMatch(NamedTuple):

@@ -117,6 +117,7 @@ class SyntaxProblem(Frozen):
     end: int
     hint: str | None = None
     fix: str | None = None
+    suggestion: str | None = None  # the keyword that may be meant
 
 
 @dataclass

@@ -16,11 +16,13 @@ from __future__ import annotations
 
 from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
+from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.limits import LOOP_PASSES
 from ...frontend.program import Program, per_program
 from ...frontend.source import Span
@@ -47,13 +49,14 @@ from .mixed_types import mixes_types, typed_part
 from .stored_reads import stored_reads
 
 LOST_TYPE = "A467"
-UNCHECKED_NAME = "is accepted even if no field has that name"
+_UNCHECKED_NAME = "is accepted even if no field has that name"
 
 _Calling = n.Call | n.Later | n.Emit
 _Callee = tuple[Body, Sequence[n.Expr]]  # with its arguments
 _DEFERRED = (n.Later, n.Emit)
 _CALLS_MAX = 64  # lists of argument types for which one handler is checked
 _RECURSION_MAX = 3  # such lists that are checked inside each other
+_RENAMING = (Action.RENAME, Action.SIGNAL, Action.RESPOND)
 _UNNAMED = "is sent without its wire names"
 _WITHOUT_CONVERSION = {
     Action.INT_KEYS: "is listed with String keys",
@@ -61,9 +64,18 @@ _WITHOUT_CONVERSION = {
     Action.COMPLETE: "keeps the duplicates that only lack a record's optional fields",
     Action.PATCH: "replaces nested records instead of merging",
     Action.LOWERCASE: "is a case-sensitive header name",
-    **dict.fromkeys((Action.RENAME, Action.SIGNAL, Action.RESPOND), _UNNAMED),
+    **dict.fromkeys(_RENAMING, _UNNAMED),
 }
 """What happens to a value that lacks a conversion, if there is more to say than that."""
+
+
+class _Effect(Frozen):
+    """What happens at a node whose type is lost, and the conversion that it `lacks`, if any."""
+
+    text: str
+    # Different conversions may have the same effect.
+    lacks: Action | None = field(default=None, compare=False)
+    is_unchecked_name: bool = False
 
 
 def lost_types(program: Program) -> list[Trap]:
@@ -458,10 +470,17 @@ class Search:
     def _report(self, checker: _ExactChecker) -> None:
         for node, effect in self._differences(checker):
             cause, fix = self._explanation(checker.instance)
-            trap = Trap(LOST_TYPE, node, t.ANY, f"{effect}, because {cause}", fix)
+            trap = Trap(
+                LOST_TYPE,
+                node,
+                t.ANY,
+                f"{effect.text}, because {cause}",
+                fix,
+                is_unchecked_name=effect.is_unchecked_name,
+            )
             self.warnings.setdefault(id(node), trap)
             self.differences.add((id(node), checker.instance.key))
-            if any(_WITHOUT_CONVERSION[x] in effect for x in (Action.COMPARE, Action.COMPLETE)):
+            if effect.lacks in (Action.COMPARE, Action.COMPLETE):
                 self.comparing.add(checker.instance.key)
         self._report_arguments(checker)
         self.warnings |= stored_reads(checker.context, checker.all_facts)
@@ -483,7 +502,7 @@ class Search:
     def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
         return {x.span: x.message for x in context.mismatches if x.kind == FIELD}
 
-    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, str]]:
+    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, _Effect]]:
         """Yield each node that exact types would compile differently, and what it does now."""
         context = checker.context
         compiled = BodyContext(self._types.signatures, context.body, self._types.facts)
@@ -492,23 +511,25 @@ class Search:
         facts_by_node, uses = checker.facts_by_node(), CompiledUses(compiled)
         for node in walk(body.root):
             if node.site in misspelt:
-                yield node, f"{misspelt.pop(node.site)}, and reading it gives `()`"
+                yield node, _Effect(f"{misspelt.pop(node.site)}, and reading it gives `()`")
             for facts in facts_by_node.get(id(node), ()):
                 decided = _decisions(context, facts, node)
                 missing = decided and decided - _decisions(compiled, compiled.facts, node)
-                for effect in sorted({effect for effect, _ in missing}):
-                    if reports_names or not effect.endswith(_UNNAMED):
+                for effect in sorted({effect for effect, _ in missing}, key=attrgetter("text")):
+                    if reports_names or effect.lacks not in _RENAMING:
                         yield node, effect
                 how = facts.conversions.get(id(node))
                 if how and how.action in TO_TYPE and uses.need(node, facts.types[id(node)], how):
-                    yield node, f"`{quoted(node)}` is not converted to {how.wanted.present}"
+                    yield node, _Effect(
+                        f"`{quoted(node)}` is not converted to {how.wanted.present}"
+                    )
         exact, sent = (
             context.declarations.layouts.renamings(signatures.layouts.get(id(body.root), ""))
             for signatures in (context.signatures, self._types.signatures)
         )
         is_renamed = not exact <= sent
         if reports_names and is_renamed and body.handler and body.handler.routes:
-            yield body.handler, f"the result of '{body.name}' {_UNNAMED}"
+            yield body.handler, _Effect(f"the result of '{body.name}' {_UNNAMED}")
 
     def _reports_wire_names(self, body: Body) -> bool:
         """Return whether the wire names that a body loses are neither restored nor reported."""
@@ -572,11 +593,11 @@ class _ValueSearch(Search):
     def _reports_wire_names(self, body: Body) -> bool:
         return UNTYPED_WIRE not in self._reported and super()._reports_wire_names(body)
 
-    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, str]]:
+    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, _Effect]]:
         """Leave out a lost patch if it has been reported where it was passed."""
         is_reported = RESETTING_PATCH in self._reported
         for node, effect in super()._differences(checker):
-            if not (is_reported and effect.endswith(_WITHOUT_CONVERSION[Action.PATCH])):
+            if not (is_reported and effect.lacks is Action.PATCH):
                 yield node, effect
 
 
@@ -663,23 +684,25 @@ def _is_generic(body: Body) -> bool:
     return bool(body.handler and body.handler.type_params)
 
 
-def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tuple[str, str]]:
+def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tuple[_Effect, str]]:
     """Return each decision of the types about a node, as what happens without it and a detail."""
-    decided = {(effect, "") for effect in _typed_operations(context, facts, node)}
+    decided = {(_Effect(effect), "") for effect in _typed_operations(context, facts, node)}
     for conversions in (facts.first_conversions, facts.conversions, facts.last_conversions):
         how = conversions.get(id(node))
         if how is not None and how.action in COMPUTED_NAMES:
             # A lookup has no entry. Generic code mostly looks up the keys that it has listed.
             if name := facts.computed_names.get(id(node)):
                 has_wire_names = any(field != wire for field, wire in name.wire_names.items())
-                effect = "cannot be a wire name" if has_wire_names else UNCHECKED_NAME
-                decided.add((f"`{quoted(node)}` {effect}", str(name.wire_names)))
+                effect = "cannot be a wire name" if has_wire_names else _UNCHECKED_NAME
+                loss = _Effect(f"`{quoted(node)}` {effect}", is_unchecked_name=not has_wire_names)
+                decided.add((loss, str(name.wire_names)))
         elif how is not None and how.action not in TO_TYPE:  # `CompiledUses` judges those
             effect = _WITHOUT_CONVERSION.get(how.action, "is not converted")
             details = [str(how.layout)]
-            if effect == _UNNAMED:  # two layouts may say the same in different forms
+            if how.action in _RENAMING:  # two layouts may say the same in different forms
                 details = list(map(str, context.declarations.layouts.renamings(how.layout)))
-            decided |= {(f"`{quoted(node)}` {effect}", detail) for detail in details}
+            loss = _Effect(f"`{quoted(node)}` {effect}", how.action)
+            decided |= {(loss, detail) for detail in details}
     return decided
 
 
