@@ -6,9 +6,13 @@ Equality ignores spans, so two trees are equal if the programs differ only in la
 from __future__ import annotations
 
 from dataclasses import field
+from typing import TYPE_CHECKING
 
 from .base.lazy_dataclass import Frozen
 from .source import NOWHERE, Span
+
+if TYPE_CHECKING:
+    from somart.core.values.scalars import Primitive
 
 
 class Node(Frozen):
@@ -72,7 +76,7 @@ class Unit(Node):
 
 Literal = Int | Float | Str | Bool | Percent | Duration
 
-SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
+SCALAR_LITERAL_TYPES: dict[type[Node], Primitive] = {
     Int: "Int",
     Duration: "Int",
     Float: "Float",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property
+from typing import Final, Literal
 
 from ..frontend import nodes as n
 from ..frontend.base.lazy_dataclass import Frozen
@@ -11,14 +12,15 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import resolve
 from ..typecheck import infer
 
-WARNING, INFO = "warning", "info"
+WARNING: Final = "warning"
+INFO: Final = "info"
 
 
 class Lint(Frozen):
-    """One lint finding. `severity` is "warning" or "info". `file` is "" for the main file."""
+    """One lint finding. `file` is "" for the main file."""
 
     rule: str
-    severity: str
+    severity: Literal["warning", "info"]
     line: int
     message: str
     suggestion: str

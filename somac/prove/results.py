@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple, Protocol
 
 from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.source import Span
+from ..verify.results.findings import PropertyKind
 
 ANY_VALUE = ...
 """Stands for a part of an example that does not matter."""
@@ -96,7 +97,7 @@ class Proof(Frozen):
     program without a `scale` section. `proved` already takes the declared level into account.
     """
 
-    kind: str
+    kind: PropertyKind
     name: str
     obstacle: Obstacle | None = None
     lemmas: tuple[str, ...] = ()

@@ -12,7 +12,7 @@ from ..frontend.source import Span
 from ..manifest import Manifest
 from ..resolve.code.callgraph import call_graph
 from ..verify.data_rules import as_verified, has_properties
-from ..verify.results.findings import INCONCLUSIVE, Finding
+from ..verify.results.findings import INCONCLUSIVE, Finding, Status
 from ..verify.results.report import VerifyReport
 
 _UNKNOWN = ("E201", "E202", "E204", "A341")
@@ -35,7 +35,7 @@ def with_unknown_names(
         error = errors.get(f'rule "{found.prop}"')
         if error is None or (error.severity is not Severity.ERROR and found.status == "fail"):
             return found
-        status = "fail" if error.severity is Severity.ERROR else "warning"
+        status: Status = "fail" if error.severity is Severity.ERROR else "warning"
         where = (
             error.span if error.span and error.span.source in program.sources else found.declared
         )

@@ -32,6 +32,8 @@ from ..verify.results.findings import (
     TIMED_OUT,
     VIOLATED,
     Finding,
+    Status,
+    VerdictKind,
 )
 from ..verify.results.report import PropertyVerdict, VerifyReport
 from ..verify.selection import EVERYTHING, Selection
@@ -48,7 +50,7 @@ Listener = Callable[[str, str], None]
 """Takes the name of a property and its verdict."""
 
 _WEAK = ("eventual", "causal")
-_BY_STATUS = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
+_BY_STATUS: dict[Status, VerdictKind] = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
 _ON_REQUEST = "`--thorough` or `--rule` tries to prove that no handler relies on the rejection"
 _PROVER_BUG = "the prover accepted this property, which is a bug in Soma: please report it"
 

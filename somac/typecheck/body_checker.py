@@ -619,7 +619,7 @@ class BodyChecker:
         trial, context.facts, self._is_trial = context.facts, facts, was_trial
         for trap in (x for traps in trial.traps.values() for x in traps.values()):
             if trap.message:
-                context.trap(*trap)
+                context.add_trap(trap)
         if tests:
             context.condition(closure.node.body)
         if any(kind.is_time or kind.key for kind in trial.types.values()):

@@ -23,6 +23,7 @@ from .findings import (
     RESETTING_PATCH,
     UNTYPED_WIRE,
     Mismatch,
+    MismatchKind,
     NodeFacts,
     Trap,
 )
@@ -76,9 +77,10 @@ class BodyContext:
         by_truthiness: bool = False,
         edits: tuple[Edit, ...] = (),
     ) -> None:
-        self.facts.traps.setdefault(id(node), {})[code] = Trap(
-            code, node, found, message, fix, by_truthiness, edits
-        )
+        self.add_trap(Trap(code, node, found, message, fix, by_truthiness, edits))
+
+    def add_trap(self, trap: Trap) -> None:
+        self.facts.traps.setdefault(id(trap.node), {})[trap.code] = trap
 
     def convert(self, node: n.Node, action: Action, wanted: Type = t.ANY) -> None:
         self.facts.conversions[id(node)] = Conversion(action, wanted)
@@ -155,7 +157,9 @@ class BodyContext:
         if self.has.sound_inference:
             self.narrowing.forget_keys(slot)
 
-    def report(self, kind: str, node: n.Node, message: str, fix: str, cause: int = 0) -> None:
+    def report(
+        self, kind: MismatchKind, node: n.Node, message: str, fix: str, cause: int = 0
+    ) -> None:
         if self.flow.reachable:
             self.mismatches.append(Mismatch(kind, node.site, message, fix, cause))
 
@@ -307,7 +311,8 @@ class BodyContext:
         misfit = self.declarations.misfit(found, wanted, how.omit)
         if misfit is None:
             return True
-        kind, span = ABSENT if misfit.absent else MISMATCH, misfit.origin or node.site
+        kind: MismatchKind = ABSENT if misfit.absent else MISMATCH
+        span = misfit.origin or node.site
         message, cause = f"{label}: {misfit.problem}", misfit.absent.cause if misfit.absent else 0
         self.mismatches.append(Mismatch(kind, span, message, misfit.fix, cause))
         self.narrowing.forget(node)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.source import Span
@@ -13,7 +13,11 @@ from ..resolve.code.scopes import Var
 from .conversions import Conversion
 from .model import Type
 
-FIELD, MISMATCH, ABSENT, INFERRED = "A341", "A370", "A371", "A448"
+MismatchKind = Literal["A341", "A370", "A371", "A448"]
+FIELD: Final = "A341"
+MISMATCH: Final = "A370"
+ABSENT: Final = "A371"
+INFERRED: Final = "A448"
 CONDITION, SHADOWED, UNRELATED, UNORDERED = "A440", "A441", "A442", "A443"
 ERROR_RESULT, INEXHAUSTIVE, ERASING_SPREAD, RECORD_TEST = "A444", "A445", "A446", "A447"
 UNTYPED_WIRE, RESETTING_PATCH, ENUM_IN_URL = "A463", "A465", "A466"
@@ -24,7 +28,7 @@ COUNTED_FIELDS, UNUSABLE_ARGUMENT = "A499", "A501"
 class Mismatch(NamedTuple):
     """A type error. `kind` is its code: FIELD, MISMATCH, ABSENT or INFERRED."""
 
-    kind: str
+    kind: MismatchKind
     span: Span
     message: str
     fix: str

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from enum import IntEnum
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from somart.core.values import scalars
 
@@ -12,9 +12,25 @@ from ..frontend.base.limits import TYPE_SIZE, UNION_MEMBERS
 from ..frontend.nodes import TypeRef
 from ..frontend.source import Span
 
+Kind = Literal[
+    scalars.Primitive,
+    "Any",
+    "Never",
+    "Unit",
+    "Lambda",
+    "List",
+    "Map",
+    "Record",
+    "Shape",
+    "Variant",
+    "Union",
+    "Variable",
+    "Present",
+]
+
 NUMBERS = scalars.NUMBERS
 SCALARS = scalars.PRIMITIVES
-MAPS = ("Map", "Record", "Shape")
+MAPS: tuple[Kind, ...] = ("Map", "Record", "Shape")
 LOOKUP = -1
 """The `cause` that a typing rule gives to a lookup. It is then replaced with the node's id."""
 _LEVEL = 10  # the size of a List or Map itself, so that `TYPE_SIZE` also bounds the nesting
@@ -47,6 +63,7 @@ class Type(NamedTuple):
     * "Shape" is a Map with known `fields`. Its `name` is the record that it was derived from.
     * "Union" is any of its `members`.
     * "Variable" is the `T` of a generic handler (see `generics.py`).
+    * "Present" stands for a value that is only known not to be `()` (see `flow.py`).
     * "Unit" and "Lambda".
 
     `declared` says that the type follows from a declaration or a builtin's signature, and not from
@@ -62,7 +79,7 @@ class Type(NamedTuple):
     record that gives a field its wire name.
     """
 
-    kind: str
+    kind: Kind
     name: str = ""
     item: Type | None = None
     fields: Mapping[str, Type] | None = None
@@ -242,7 +259,7 @@ def detached(kind: Type) -> Type:
     )
 
 
-def _collection(kind: str, item: Type) -> Type:
+def _collection(kind: Kind, item: Type) -> Type:
     if item.size >= TYPE_SIZE:
         item = CUT_OFF
     return Type(kind, item=item, declared=item.declared, size=item.size + _LEVEL)

@@ -16,11 +16,11 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...typecheck import model as t
 from ...typecheck.declarations import Declarations, Misfit
-from ...typecheck.model import Type
+from ...typecheck.model import Kind, Type
 from ..context import CheckContext
 
 BUILT_IN = frozenset({*JSON_NATIVE, "List", "Map"})
-_LITERALS: dict[type[n.Node], str] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "List", n.Unit: "Unit"}
+_LITERALS: dict[type[n.Node], Kind] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "List", n.Unit: "Unit"}
 
 
 class LiteralTypes(Declarations):
@@ -45,7 +45,7 @@ class LiteralTypes(Declarations):
             for item in value.items:
                 yield from self.misfits(item, wanted.element)
         else:
-            kind = "Map" if fields is not None else _LITERALS.get(type(value), "Any")
+            kind: Kind = "Map" if fields is not None else _LITERALS.get(type(value), "Any")
             if misfit := self.misfit(Type(kind), wanted):
                 yield misfit._replace(problem=prefix + misfit.problem, origin=value.span)
 

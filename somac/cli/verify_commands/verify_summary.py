@@ -9,13 +9,13 @@ import os
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from ..base.terminal import print_error
 
 if TYPE_CHECKING:
     from ...verify.results.finding_messages import ReportSummary
-    from ...verify.results.findings import Finding
+    from ...verify.results.findings import Finding, Scope, Status, VerdictKind
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 MARKS["tested"] = "~", "36"
@@ -41,7 +41,7 @@ class SummaryEntry(NamedTuple):
     property.
     """
 
-    status: str
+    status: Status
     prop: str
     sentence: str
     location: str
@@ -51,16 +51,16 @@ class SummaryEntry(NamedTuple):
     extent: str = ""
     number: int = 0
     see: int = 0
-    verdict: str = ""
+    verdict: Literal[VerdictKind, ""] = ""
     remarks: Sequence[Sequence[str]] = ()
-    scope: str = ""
+    scope: Scope = ""
     module: str = ""  # the file that declares the property
     consistency: str | None = None
 
     @property
     def mark(self) -> str:
         """The key of the entry's mark."""
-        return "tested" if (self.status, self.verdict) == ("pass", "tested") else self.status
+        return "tested" if self.status == "pass" and self.verdict == "tested" else self.status
 
     @property
     def label(self) -> str:

@@ -16,7 +16,7 @@ from ..naming.routines import Routine, Routines
 from .templates import render
 
 MODULE = "types"
-_SCALARS = {name: SCALARS[name].representation.__name__ for name in PRIMITIVES}
+_SCALARS: dict[str, str] = {name: SCALARS[name].representation.__name__ for name in PRIMITIVES}
 
 
 def is_plain_type(cell: n.Cell) -> bool:

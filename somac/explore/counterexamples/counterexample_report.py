@@ -17,7 +17,7 @@ from somart.core.model.program_spec import SourceMap
 from ...frontend.program import Program, handlers_of
 from ...frontend.source import Span
 from ...verify.results.finding_messages import join_names
-from ...verify.results.findings import TIMED_OUT, Finding
+from ...verify.results.findings import TIMED_OUT, Finding, Status
 from ..model.properties import StateProperty
 from ..model.trace_step import TraceEvent, scalar_text, with_names
 from ..searches.lost_updates import LostUpdate
@@ -108,7 +108,7 @@ class FindingFormatter:
             is_certain = results.one_node.is_complete or (
                 results.is_closed and not results.one_node.has_draws
             )
-            status = "fail" if is_certain and name not in results.unmodeled else "warning"
+            status: Status = "fail" if is_certain and name not in results.unmodeled else "warning"
             return TracedFinding(status, f"not reached {coverage}", name, location)
         for block in results.uncovered_blocks:
             if prop.reads is None or prop.reads & block.written:
@@ -187,7 +187,7 @@ class FindingFormatter:
             sentence += ": data that is not [persistent] is lost on restart"
         if assumed := violation.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
-        status = "warning" if violation.needs_fault or assumed else "fail"
+        status: Status = "warning" if violation.needs_fault or assumed else "fail"
         return TracedFinding(status, sentence, prop.name, prop.location, calls=calls, trace=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:

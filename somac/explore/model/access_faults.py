@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.errors import FINAL, INTERNAL
@@ -31,10 +31,11 @@ from .access_model import AccessModel, AccessStep, Call
 from .program_state import scalars_in
 from .trace_step import with_names
 
-HIDDEN_ROW = "hidden row"
-SCOPED_QUERY = "scoped query"
-SELF_GRANT = "self-grant"
-LEAK = "leak"
+FaultKind = Literal["hidden row", "scoped query", "self-grant", "leak"]
+HIDDEN_ROW: Final = "hidden row"
+SCOPED_QUERY: Final = "scoped query"
+SELF_GRANT: Final = "self-grant"
+LEAK: Final = "leak"
 SECRET_TEXT = "secret"
 SECRET_NUMBERS = (7919, 487, 83)
 """The values that the search stores in protected rows, to recognize them elsewhere."""
@@ -46,7 +47,7 @@ _CREDENTIAL = re.compile(r"(?i)token|secret|signature|api_?key|(?:^|invite_|acce
 class Fault(NamedTuple):
     """What a call does despite `policy`. Unless it `is_violation`, it may be intended."""
 
-    kind: str
+    kind: FaultKind
     policy: RowPolicy
     sentence: str
     is_violation: bool = False

@@ -36,6 +36,7 @@ from ...verify.data_rules import (
     possible_title,
     uses_id,
 )
+from ...verify.results.findings import PropertyKind
 from .external_stubs import COMPARED
 from .input_values import TEXTS
 from .rule_memo import RuleMemo
@@ -64,7 +65,7 @@ class StateProperty(Frozen):
     it also needs the stored values as ids. `memo` has its earlier results.
     """
 
-    kind: str
+    kind: PropertyKind
     name: str
     find_violation: Test
     location: Span | None = None
@@ -254,7 +255,7 @@ class StateProperties:
             )
 
     def _make_property(
-        self, kind: str, title: str, test: Test, definition_error: str
+        self, kind: PropertyKind, title: str, test: Test, definition_error: str
     ) -> StateProperty:
         """Return a property that the key `kind` of `[verify]` in soma.toml declares."""
         location = manifest_line("verify", kind, self._source)

@@ -18,6 +18,7 @@ from ...frontend.source import Span
 from ...manifest import Manifest
 from ...resolve.code.bodies import Body, all_bodies
 from ...resolve.data_flow.rule_reads import rule_reads
+from ...verify.results.findings import PropertyKind
 from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE, ORIGIN, WRITTEN, columns
@@ -43,7 +44,7 @@ class Property:
     has the table that it watches in `change`, and a foreign key `is_reference`.
     """
 
-    kind: str
+    kind: PropertyKind
     name: str
     formula: Callable[[Interpreter], Term]
     span: Span | None = None

@@ -729,9 +729,9 @@ def _typed_operations(context: BodyContext, facts: NodeFacts, node: n.Node) -> I
         if node.name == "sort_by" and list(map(str, fields.values())) == ["Date"]:
             return  # a Date is never read as a number, so it has the same order without its type
         if node.name in KEYED:
-            for name, field in fields.items():
-                if _depends_on_type(node.name, field):
-                    yield f'`{node.name}` treats "{name}" as untyped data instead of {field}'
+            for name, exact in fields.items():
+                if _depends_on_type(node.name, exact):
+                    yield f'`{node.name}` treats "{name}" as untyped data instead of {exact}'
 
 
 def _depends_on_type(builtin: str, field: Type) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from somart.core.values.scalars import PRIMITIVES
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtin_signatures import (
@@ -243,4 +245,7 @@ def _fix(context: BodyContext, parameter: Parameter, argument: n.Expr, given: Ty
     if given.kind == "Unit" or given.format:
         return f"pass {_phrase(parameter)} as `{parameter.name}`"
     first = parameter.documented_type.split(" | ")[0].removesuffix("?").partition("<")[0]
-    return conversion(given, Type("Int" if first == "Number" else first))
+    name = "Int" if first == "Number" else first
+    # Only scalars have conversions. Of any other type, the fix shows just the name.
+    wanted = next((Type(kind) for kind in PRIMITIVES if kind == name), Type("Record", name))
+    return conversion(given, wanted)

@@ -43,7 +43,7 @@ from .unset_variables import check_formatted
 
 _FORMATS = {name: builtin.format for name, builtin in BUILTINS.items() if builtin.format}
 
-_RESULTS = {
+_RESULTS: dict[str, Type] = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
     "Unit": t.UNIT,
 }

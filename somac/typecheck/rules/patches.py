@@ -45,7 +45,7 @@ def suggest_spread(context: BodyContext, node: n.Binary) -> None:
     trap = context.facts.traps.get(id(node.left), {}).get(RESETTING_PATCH)
     if trap and isinstance(node.right, n.Field) and not context.type(node.right).absence:
         merged = f"{{ ...{node.right.span.text}, ...({node.left.span.text} ?? {{}}) }}"
-        context.trap(*trap._replace(edits=(Edit(node.span.start, node.span.end, merged),)))
+        context.add_trap(trap._replace(edits=(Edit(node.span.start, node.span.end, merged),)))
 
 
 def merged_fields(context: BodyContext, base: Type, patch: n.Node) -> Mapping[str, Type]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.spelling import nearest
@@ -25,15 +25,18 @@ LISTED_MAX = 8  # Most states to list in a hint.
 
 StatePair = tuple[str, str]
 
+TemporalKind = Literal[
+    "eventually", "never", "always", "after_eventually", "after_never", "ctl", "deadlock_free"
+]
+
 
 class TemporalProperty(Frozen):
     """A temporal property.
 
-    `kind` is eventually, never, always, after_eventually, after_never or ctl; in a verdict it may
-    also be deadlock_free. For the `after` kinds, `start` is the state that triggers the property.
+    For the `after` kinds, `start` is the state that triggers the property.
     """
 
-    kind: str
+    kind: TemporalKind
     names: tuple[str, ...] = ()
     start: str = ""
     formula: Formula | None = None

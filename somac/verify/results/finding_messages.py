@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from typing import Final
 
 from ...check.storage.shard_routing import ALL, ONE, SEVERAL
 from ...frontend.base.lazy_dataclass import Frozen
@@ -16,7 +17,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...plan.verdicts import Growth
 from ..machines.properties import TemporalProperty
 from ..machines.waiting_states import NEEDS
-from .findings import Finding
+from .findings import Finding, Scope
 from .report import (
     CheckResult,
     CheckSubject,
@@ -32,7 +33,7 @@ _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
 _SHORT = 3  # A shorter machine name is not used as a noun.
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
 _SILENT = ("covered by the deadlock verdict", "covered by its verdict")
-STUCK = "the state graph has no deadlocks"
+STUCK: Final = "the state graph has no deadlocks"
 _PAGE = "to bound a list, select its rows by a field and end with `|> take(20)`"
 _OWN_PAGE = (
     "to bound a list, take a page of the caller's rows, as in"
@@ -178,7 +179,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, reported: se
         location = verdict.prop.location
     is_worded = verdict.message in reported or not verdict.is_about_graph
     sentence = verdict.message if is_worded else _sentence(verdict, what)
-    scope = "if clients call" if NEEDS in dict(verdict.remarks) else ""
+    scope: Scope = "if clients call" if NEEDS in dict(verdict.remarks) else ""
     scope = "for the state graph" if verdict.is_about_graph else scope
     return Finding(
         status,

@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final, Literal
 
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.source import Span
 
-PROVED, TESTED, VIOLATED, INCONCLUSIVE = "proved", "tested", "violated", "inconclusive"
-ENFORCED = "enforced"
+Status = Literal["pass", "warning", "fail"]
+VerdictKind = Literal["proved", "enforced", "tested", "inconclusive", "violated"]
+PropertyKind = Literal["rule", "policy", "possible", "together", "at_most_one", "once"]
+Scope = Literal["", "for the state graph", "if clients call"]
+
+PROVED: Final = "proved"
+TESTED: Final = "tested"
+VIOLATED: Final = "violated"
+INCONCLUSIVE: Final = "inconclusive"
+ENFORCED: Final = "enforced"
 """Replaces "tested" and "inconclusive" for a rule that holds because violations are rejected."""
 SHORT_SEARCHES = "searches for counterexamples were short; `--thorough` runs the long ones"
 TIMED_OUT = "a limit on CPU time cut the search short, so it may have missed violations"
@@ -32,7 +41,7 @@ class Finding(Frozen):
     "rule", and the place where it is `declared`.
     """
 
-    status: str
+    status: Status
     sentence: str
     prop: str = ""
     location: Span | None = None
@@ -41,12 +50,12 @@ class Finding(Frozen):
     counted: bool = True
     extent: str = ""
     stuck: tuple[str, str] | None = None
-    kind: str = ""
+    kind: Literal[PropertyKind, ""] = ""
     declared: Span | None = None
-    verdict: str = ""
+    verdict: Literal[VerdictKind, ""] = ""
     remarks: tuple[tuple[str, str], ...] = ()
     facts: str = ""  # what its proof assumes about stored data, for a node to validate
-    scope: str = ""  # what qualifies the verdict, such as "for the state graph"
+    scope: Scope = ""  # what qualifies the verdict
     call_outcome: str = ""  # how a failing call ends; the summary shows one call for each
     consistency: str | None = None  # the weakest level of the replicated cells that it reads
 
@@ -60,7 +69,7 @@ def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[st
     """Return the "Rules" section of the detailed report, with each finding in full."""
     lines = ["", "  Rules:"] if findings else []
     for found in findings:
-        mark = TESTED if (found.status, found.verdict) == ("pass", TESTED) else found.status
+        mark = TESTED if found.status == "pass" and found.verdict == TESTED else found.status
         lines.append(f"  {marks[mark]} {found.prop or found.sentence}")
         lines[-1] += f" — {found.sentence}" if found.prop else ""
         remarks = list(found.remarks)

@@ -3,14 +3,23 @@
 from __future__ import annotations
 
 from dataclasses import field, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.source import Span
 from ...plan.verdicts import Verdict
 from ..machines.trace_steps import TraceStep
-from .findings import INCONCLUSIVE, PROVED, SHORT_SEARCHES, TESTED, VIOLATED, Finding
+from .findings import (
+    INCONCLUSIVE,
+    PROVED,
+    SHORT_SEARCHES,
+    TESTED,
+    VIOLATED,
+    Finding,
+    Status,
+    VerdictKind,
+)
 
 if TYPE_CHECKING:
     from ...check.storage.shard_routing import Routing
@@ -19,6 +28,16 @@ if TYPE_CHECKING:
     from ..replicas.replica_counterexamples import (
         ReplicaCounterexample,  # Imports the runtime, which most reports do not need.
     )
+
+_GraphProblem = Literal[
+    "unreachable", "endless", "no end", "no state", "no transition", "unused", "never entered"
+]
+_ReplicaProblem = Literal["twice", "lost", "backwards", "unseen", "missed", "client", "remedy"]
+_Covered = Literal["covered by the deadlock verdict", "covered by its verdict"]
+_Passed = Literal[
+    "the state graph has no deadlocks", "no transition is lost", "all handlers terminate"
+]
+CheckKind = Literal["", _GraphProblem, _ReplicaProblem, _Covered, _Passed]
 
 
 class CheckSubject(Frozen):
@@ -29,19 +48,19 @@ class CheckSubject(Frozen):
     and casts no doubt on this one.
     """
 
-    kind: str
+    kind: CheckKind
     names: tuple[str, ...] = ()
     location: Span | None = None
     is_advisory: bool = False
 
 
 class CheckResult(Frozen):
-    """The result of one check. `status` is "pass", "warning" or "fail".
+    """The result of one check.
 
     `trace` holds the elements of a counterexample, if there is one.
     """
 
-    status: str
+    status: Status
     message: str
     trace: tuple[str, ...] = ()
     about: CheckSubject | None = field(default=None, compare=False)
@@ -64,7 +83,7 @@ def failed(message: str, *trace: str, about: CheckSubject | None = None) -> Chec
     return CheckResult("fail", message, trace, about)
 
 
-def advisory(message: str, kind: str = "", *names: str) -> CheckResult:
+def advisory(message: str, kind: CheckKind = "", *names: str) -> CheckResult:
     """Return a warning that casts no doubt on this program."""
     return warned(message, CheckSubject(kind, names, is_advisory=True))
 
@@ -112,16 +131,18 @@ class PropertyVerdict(Frozen):
         return replace(self, message=message, inconclusive=inconclusive, prop=prop)
 
 
-def status_of(verdict: PropertyVerdict) -> str:
+def status_of(verdict: PropertyVerdict) -> Status:
     """Return a verdict's status, using the values of `CheckResult.status`."""
     if not verdict.passed:
         return "fail"
     return "warning" if verdict.inconclusive else "pass"
 
 
-def verdict_of(verdict: PropertyVerdict) -> str:
+def verdict_of(verdict: PropertyVerdict) -> VerdictKind:
     """Return the word for the verdict on a temporal property."""
-    return {"pass": PROVED, "warning": INCONCLUSIVE, "fail": VIOLATED}[status_of(verdict)]
+    if not verdict.passed:
+        return VIOLATED
+    return INCONCLUSIVE if verdict.inconclusive else PROVED
 
 
 class TemporalResults(Frozen):

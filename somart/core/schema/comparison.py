@@ -6,6 +6,7 @@ import re
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from ..base import limits
 from ..model.migration_spec import STAMP
@@ -34,8 +35,11 @@ from .type_changes import (
 )
 from .workflow_changes import continued_jobs, workflow_differences
 
-REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
-EXPIRES, VOLATILE = "expires", "volatile"
+REUSES_IDS: Final = "ids"
+CHANGES_STATES: Final = "initial"
+UNFINISHED: Final = "unfinished"
+EXPIRES: Final = "expires"
+VOLATILE: Final = "volatile"
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 

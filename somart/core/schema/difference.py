@@ -4,13 +4,31 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Final, Literal
 
 from ..storage.rows import Key
 from ..values import Value
 
 RowTest = Callable[[Key, Value], bool]
+Harm = Literal[
+    "orphans",
+    "misreads",
+    "misnames",
+    "widens",
+    "defaults",
+    "constrains",
+    "lacks",
+    "ids",
+    "initial",
+    "unfinished",
+    "expires",
+    "volatile",
+    "diverges",
+    "versions",
+    "continues",
+]
 
-CONTINUES = "continues"
+CONTINUES: Final = "continues"
 """In place of a harm: runs go on from another version's position. Any `advice` is a warning."""
 _MIGRATION = "migrate N {"
 
@@ -43,7 +61,7 @@ class Difference:
     """
 
     table: str
-    harm: str
+    harm: Harm
     text: str
     line: str = ""
     advice: str = ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from typing import Final
 
 from ..backends.placement import STRONG
 from ..model.retry_policy import DONE
@@ -12,16 +13,16 @@ from ..model.workflow_spec import RUNTIME
 from ..storage.rows import Key
 from ..values import Value
 from ..values.file_references import referenced_files
-from .difference import Difference
+from .difference import Difference, Harm
 from .model import JOBS, SLOT, Schema
 from .type_changes import LACKS, admits_any
 
 STREAMED_FILES = "streamed files"
 """The subject of these differences. No migration settles one, as it would move the references."""
 
-DIVERGES = "diverges"
+DIVERGES: Final = "diverges"
 """The harm of replicating rows without their chunks, which only PostgreSQL prevents."""
-VERSIONS = "versions"
+VERSIONS: Final = "versions"
 """The harm of keeping previous values, which cannot hold a file, so that its row cannot change."""
 MISPLACES_FILES = (DIVERGES, VERSIONS)
 """The harms of a slot's new properties. They concern only the files that it has already."""
@@ -52,7 +53,7 @@ def file_differences(old: Schema, new: Schema, name: str) -> Iterator[Difference
             yield _difference(name, VERSIONS, text, _UNVERSIONED)
 
 
-def _difference(name: str, harm: str, text: str, advice: str, suffix: str = "") -> Difference:
+def _difference(name: str, harm: Harm, text: str, advice: str, suffix: str = "") -> Difference:
     has_file = partial(_has_file, name + suffix)
     return Difference(name, harm, text, "", advice, has_file, subject=STREAMED_FILES, suffix=suffix)
 

@@ -23,7 +23,7 @@ from ..model.workflow_spec import (
 from ..storage.rows import Key
 from ..txn.outbox.job_outbox import ANSWER
 from ..values import Value
-from .difference import CONTINUES, Difference
+from .difference import CONTINUES, Difference, Harm
 from .model import Schema, Signature
 from .type_changes import LACKS, MISREADS, ORPHANS, TypeChange, TypeChanges, ValueTest
 
@@ -186,7 +186,7 @@ class _JobComparison:
 
     def _difference(
         self,
-        harm: str,
+        harm: Harm,
         text: str,
         line: str = "",
         test: JobTest | None = None,

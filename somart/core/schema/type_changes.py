@@ -9,7 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ..model.normalizer import Convert, unchanged
 from ..model.stored_types import (
@@ -30,21 +30,24 @@ from ..validation.declared_types import STORED
 from ..validation.mismatch import TypeMismatch
 from ..values import Value, Variant, equal
 from ..values.scalars import PRIMITIVES
+from .difference import Harm
 
 EVERY_VALUE: Any = object()
-ORPHANS, MISREADS, MISNAMES = "orphans", "misreads", "misnames"
+ORPHANS: Final = "orphans"
+MISREADS: Final = "misreads"
+MISNAMES: Final = "misnames"
 """The harm of a change: data is ignored, is misread, or has the name of another record type."""
 
-WIDENS = "widens"
+WIDENS: Final = "widens"
 """No stored row is harmed, but the old program would misread the rows that the new one writes."""
 
-DEFAULTS = "defaults"
+DEFAULTS: Final = "defaults"
 """Only rows that lack a field are misread."""
 
-CONSTRAINS = "constrains"
+CONSTRAINS: Final = "constrains"
 """A value keeps its type, but may violate a new constraint. In a slot, validation finds those."""
 
-LACKS = "lacks"
+LACKS: Final = "lacks"
 """A value has a variant that the program lacks. Unlike an unknown field, it cannot be skipped."""
 
 _SCALARS = frozenset(PRIMITIVES)
@@ -58,7 +61,7 @@ class TypeChange(NamedTuple):
 
     text: str
     line: str = ""
-    harm: str = MISREADS
+    harm: Harm = MISREADS
     is_legacy: bool = False
     subject: str = ""
     """See `Difference`."""

@@ -58,7 +58,7 @@ FLAG_BITS = 16
 HASH_BYTES = 16
 _EXACT_FLOATS = 2**53
 """A larger Int in a Float field may be read as another number."""
-_TYPES = {
+_TYPES: dict[str, int] = {
     **{
         name: encode_value(SCALARS[name].samples[0])[1]
         | (keys.INT if SCALARS[name].is_number else 0)

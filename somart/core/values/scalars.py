@@ -9,7 +9,7 @@ from binascii import a2b_base64
 from collections.abc import Callable
 from datetime import date, datetime
 from decimal import Decimal
-from typing import NamedTuple
+from typing import Literal, NamedTuple, get_args
 from uuid import UUID
 
 from .dates import parse_date, parse_datetime, parse_uuid
@@ -97,7 +97,8 @@ SPELLINGS = {**SCALARS, "BigInt": INT}
 """The scalars by each name that a program can write."""
 
 FORMATS = {name: scalar.format for name, scalar in SCALARS.items() if scalar.format}
-PRIMITIVES = tuple(name for name in SCALARS if name not in FORMATS)
+Primitive = Literal["Int", "Float", "Decimal", "String", "Bool", "Bytes"]
+PRIMITIVES: tuple[Primitive, ...] = get_args(Primitive)
 """The scalars that have a representation of their own."""
 NUMBERS = tuple(name for name, scalar in SCALARS.items() if scalar.is_number)
 JSON_NATIVE = tuple(name for name, scalar in SPELLINGS.items() if not scalar.from_json_string)
