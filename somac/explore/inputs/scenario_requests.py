@@ -17,7 +17,7 @@ from somart.core.http.messages.message import Request, RequestRejected, Response
 from somart.core.http.routes.response_builder import error_reply, reply
 from somart.core.http.routes.result_encoding import encoding_result
 from somart.core.http.routes.routing import GuardedRoute, HandlerCall
-from somart.core.http.servers.application import make_route_table, make_router
+from somart.core.http.servers.site_routing import make_route_table, make_router
 from somart.core.txn.cell import Cell
 from somart.core.validation.dispatcher import Dispatcher
 from somart.core.validation.handler_signature import ValidationError

@@ -41,7 +41,7 @@ class Site(ProgramSite):
             app,
             self.cell,
             self.gate,
-            self.disclosure,
+            self.errors.disclosure,
             self._status,
             self.unready_reason,
             self._admission.authenticate_operator,
@@ -51,7 +51,7 @@ class Site(ProgramSite):
         self.pages = SystemPages(
             app,
             self.dashboard,
-            self.disclosure,
+            self.errors.disclosure,
             self._status,
             self.unready_reason,
             self.metrics,
@@ -80,8 +80,8 @@ class Site(ProgramSite):
         families += queue_metrics(self.queue)
         if self.forwarding is not None:
             families += self.forwarding.metrics()
-        if self._routes is not None:
-            families.append(self._routes.metrics())
+        if self.routing.table is not None:
+            families.append(self.routing.table.metrics())
         return families
 
 

@@ -60,7 +60,11 @@ class ForwardedRequest(Request):
             transaction, self._receipt.content = CURRENT.get(), b""
             value = body(*args)
             value = await value if isawaitable(value) else value
-            response = value if type(value) is Response else reply(value, site.success_status(self))
+            response = (
+                value
+                if type(value) is Response
+                else reply(value, site.routing.success_status(self))
+            )
             written = (table for table, pending in transaction.writes.items() if pending.data)
             has_rows = any(table.remote and not getattr(table, "ids", None) for table in written)
             is_portable = response.stream is None and len(response.body) <= MOST_BYTES

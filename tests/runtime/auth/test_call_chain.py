@@ -39,7 +39,7 @@ def failure(served, handler, n):
 def test_the_terminal_the_log_and_the_dashboard_show_callers(edition):
     served = Served(PROGRAM, edition=edition)
     error = failure(served, "order", 0)
-    for shown in (render_error(error, served.spec.source_map), served.site.error_location(error)):
+    for shown in (render_error(error, served.spec.source_map), served.site.errors.location(error)):
         assert "app.cell:13:9" in shown
         assert tuple(line.strip().partition(": ")[0] for line in shown.splitlines()[-2:]) == CHAIN
     report = encode_report(report_of(served.app, "", None))

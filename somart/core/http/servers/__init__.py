@@ -1,4 +1,4 @@
 """The application, and the servers that do its I/O on trio.
 
-Read `application` first, then `connection` and `server`.
+Read `application` first, with `site_routing` and `site_errors`, then `connection` and `server`.
 """

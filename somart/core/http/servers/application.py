@@ -15,27 +15,24 @@ import trio
 
 from ... import parts
 from ...base import limits
-from ...base.log_escaping import HIDDEN, SECRET_NAME, printable
+from ...base.log_escaping import HIDDEN, SECRET_NAME
 from ...base.metrics import MetricFamily
 from ...context import trace_context
 from ...context.call_context import call_scope
-from ...errors import UNAVAILABLE, SomaError, as_soma_error, error_status
+from ...errors import UNAVAILABLE, SomaError, as_soma_error
 from ...executor import reentrant_calls
-from ...executor.call_queue import CallQueue, Overloaded, Permit, ShedCall
+from ...executor.call_queue import CallQueue, Overloaded, Permit
 from ...executor.file_transfer import FileScope
 from ...executor.job_switch import JOBS
 from ...executor.transaction_loop import memory_only
 from ...model import parameter_sources
-from ...model.error_location import callers, locate
-from ...model.program_spec import FRONTEND_FOLDER, Exposure, HandlerInfo, HttpRoute
+from ...model.program_spec import Exposure, HandlerInfo
 from ...txn.cell import handler_info
-from ...txn.outcomes.call_metrics import is_rejection
-from ...txn.outcomes.failure_reports import report_failure
 from ...txn.program import served_cell as served_cell
 from ...txn.sessions import CURRENT_SESSIONS
 from ...txn.transaction import Transaction
 from ...validation.dispatcher import Dispatcher
-from ...validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
+from ...validation.handler_signature import ValidationError
 from ...values import Value
 from ...values.file_references import described_text
 from ..access.admission import Admission, Confirmation, with_confirmation
@@ -54,39 +51,18 @@ from ..auth.credentials import Credentials, credentials_of
 from ..messages.cors import CorsPolicy, PreflightLog
 from ..messages.limits import DEFAULT_LIMITS, ServeLimits
 from ..messages.message import Request, RequestRejected, Response
-from ..messages.oauth import is_token_endpoint
 from ..messages.request_head_cache import FastPath
 from ..messages.site_log import SiteLog
 from ..messages.trusted_proxies import TrustedProxies
 from ..routes.cell_headers import CellHeaders
-from ..routes.disclosure import Disclosure
 from ..routes.dry_run import with_rollback
-from ..routes.error_handler import shape_error
 from ..routes.file_response import FileResponse, select_bytes
-from ..routes.frontend import Frontend
-from ..routes.navigation import continue_page, is_navigation
-from ..routes.response_builder import (
-    error_reply,
-    finish_redirect,
-    rejection_reply,
-    reply,
-    validation_reply,
-)
+from ..routes.response_builder import error_reply, finish_redirect, reply
 from ..routes.result_encoding import encoding_result
-from ..routes.route_parameters import RouteParameters
-from ..routes.route_table import Endpoint, RouteTable
-from ..routes.routing import (
-    DOCS,
-    DOCUMENT,
-    GuardedRoute,
-    HandlerCall,
-    Route,
-    Router,
-    StaticFile,
-    SystemPage,
-)
-from ..routes.static_files import StaticFolder
+from ..routes.routing import DOCS, DOCUMENT, GuardedRoute, HandlerCall, StaticFile, SystemPage
 from ..routes.streamed_body import StreamedResponse, keep_for_download
+from .site_errors import SiteErrors
+from .site_routing import CALLS, SiteRouting
 from .uploads import Uploads
 
 if TYPE_CHECKING:
@@ -94,8 +70,6 @@ if TYPE_CHECKING:
     from ...executor.transaction_loop import Body, Ended
     from ...txn.cell import Cell
 
-
-_CALLS = (HandlerCall, GuardedRoute)
 
 JOIN_SECONDS = 5.0
 """How long requests, timers and `on init` wait for the node to join its cluster."""
@@ -193,7 +167,7 @@ class SiteOptions:
 
 
 class ProgramSite(ABC):
-    """Routes requests to the handlers of the served cell.
+    """Runs the handlers that `routing` selects, and leaves their failures to `errors`.
 
     Requests that arrive before `open` wait briefly. After `stop`, the site is not ready.
     """
@@ -227,24 +201,18 @@ class ProgramSite(ABC):
         self.origins = CorsPolicy(options.cors)
         self._cors = bool(options.cors)
         self._preflights = PreflightLog(self.origins, log.line)
-        self._handlers = {
-            (c.soma_name, name): app.lookup(c.soma_name, name)[0]
-            for c in app.spec.live
-            for name in c.soma_handlers
-        }
+        self.routing = SiteRouting(app, dispatcher, options.static_root)
+        self._handlers = self.routing.handlers
+        self._router = self.routing.router
         self._contracts = dispatcher.contracts
         self._bound: dict[tuple[str, str], BoundHandler] = {}
-        self.disclosure = Disclosure(app.spec)
-        self._routes = make_route_table(self._handlers, self._contracts)
-        self._router = make_router(dispatcher, self._routes)
-        shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
-        self._error_handler = next(shaping, None)
         credentials = options.credentials or credentials_of(app.spec)
         self.proxies = TrustedProxies.configured(app.spec.manifest.serve.proxies, log.line)
         self._admission = Admission(
             app, credentials, self.origins, self.proxies, self.wait_until_open, self.queue
         )
         self.gate = self._admission.gate
+        self.errors = SiteErrors(app.spec, self.routing, self.gate, log, self.invoke, self._opened)
         self.rate_limiter = RateLimiter(app, self.limits.queue_seconds)
         self._cell_headers = make_cell_headers(dispatcher, app.spec.exposure)
         self.streams = StreamGuard(
@@ -256,45 +224,12 @@ class ProgramSite(ABC):
         self._secret = credentials.secret
         if credentials.tokens is not None and credentials.tokens.issuer is not None:
             app.sessions.issue_token = credentials.tokens.issuer.issue
-        self._static = StaticFolder(options.static_root)
-        self._frontend = self._open_frontend(options.frontend_root, dispatcher)
+        self.routing.open_frontend(options.frontend_root, log)
         self._docs = ApiDocs(app.spec, dispatcher, self._router)
         self._logins: LoginPages | None = None
         if credentials.logins:
             logins = parts.load("login").LoginPages(app, credentials, self._admission, self.proxies)
             self._logins, self._router.login_paths = logins, logins.paths
-
-    def _open_frontend(self, root: Path | None, dispatcher: Dispatcher) -> Frontend | None:
-        spec = self.app.spec
-        if root is None and spec.manifest.serve.frontend and spec.folder is not None:
-            root = spec.folder / FRONTEND_FOLDER
-        if root is None:
-            return None
-        frontend = Frontend(root, dispatcher.handlers, self._routes)
-        if warning := frontend.warning():
-            self.log.line(f"warning: {warning}")
-        return frontend
-
-    def _route(self, request: Request) -> Route:
-        """Route a request. The front end gets what nothing else takes."""
-        if self._frontend is None:
-            return self._router.route(request)
-        try:
-            route = self._router.route(request)
-        except RequestRejected as rejected:
-            # 405: the page `/login` may share its path with `POST /login`.
-            if rejected.status in (404, 405) and (response := self._frontend.respond(request)):
-                return response
-            raise
-        if isinstance(route, StaticFile):  # some bundlers write to a `static/` of their own
-            is_missing = self._static.find(route.name) is None
-        elif isinstance(route, SystemPage):
-            is_missing = route.name == DOCS and not self.app.spec.manifest.serve.docs
-        else:
-            is_missing = isinstance(route, Response) and route.status == 404
-        if is_missing:
-            return self._frontend.respond(request) or route
-        return route
 
     async def _system_page(self, name: str, request: Request, local: bool, sender: str) -> Response:
         if self._logins is not None and name in self._logins.paths:
@@ -347,10 +282,10 @@ class ProgramSite(ABC):
             if self._only_jobs and request.path.split("/")[:2] != ["", "__soma"]:
                 raise RequestRejected(503, _ONLY_JOBS, closes=False)
             known = request.route
-            route = known if isinstance(known, _CALLS) else self._route(request)
+            route = known if isinstance(known, CALLS) else self.routing.route(request)
             request.route = route
             if isinstance(route, HandlerCall | GuardedRoute):
-                self.origins.check(request, self._mutating_handler(route))
+                self.origins.check(request, self.routing.mutating_handler(route))
             if isinstance(route, HandlerCall):
                 response = await self._call(route, request, sender)
             elif isinstance(route, GuardedRoute):
@@ -360,8 +295,8 @@ class ProgramSite(ABC):
             elif isinstance(route, SystemPage):
                 response = await self._system_page(route.name, request, local, sender)
             elif isinstance(route, StaticFile):
-                response = self._static.respond(route.name, request)
-            elif route.status == 404 and self._error_handler is not None:
+                response = self.routing.static.respond(route.name, request)
+            elif route.status == 404 and self.errors.has_handler:
                 raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
             else:
                 response = route
@@ -373,14 +308,14 @@ class ProgramSite(ABC):
             return await self._failure(request, error, local)
         finally:
             self.queue.release(request.permit)
-        if response.error == REUSED_KEY and self._error_handler is not None:
+        if response.error == REUSED_KEY:
             reused = RequestRejected(response.status, REUSED_KEY)
-            response = await self._shape_error(self._error_handler, request, reused, response, {})
+            response = await self.errors.shape(request, reused, response, {})
         return self._finish(request, response)
 
     async def _failure(self, request: Request, error: Exception, local: bool) -> Response:
         """Return the finished response to an error, which the program's error handler may shape."""
-        return self._finish(request, await self._shaped_error(request, error, local))
+        return self._finish(request, await self.errors.respond(request, error, local))
 
     async def checked_download(
         self, request: Request, response: FileResponse, local: bool
@@ -389,60 +324,11 @@ class ProgramSite(ABC):
         try:
             await response.read_ahead()
         except SomaError as error:
-            error.partial = self._may_have_written(request)  # its handler has committed
-            failure = await self._shaped_error(request, error, local)
+            error.partial = self.routing.may_have_written(request)  # its handler has committed
+            failure = await self.errors.respond(request, error, local)
             self.add_common_headers(request, failure)
             return failure
         return response
-
-    def _may_have_written(self, request: Request) -> bool:
-        call = request.route
-        if request.method == "GET" and isinstance(call, _CALLS):
-            return self._handlers[call.cell or self.cell, call.handler].effects
-        return request.method != "GET"
-
-    async def _shaped_error(self, request: Request, error: Exception, local: bool) -> Response:
-        response, shown = self._error_response(error, request, local)
-        if isinstance(error, RequestRejected) and self._is_cross_site_link(request, error):
-            return continue_page(request, error.reason)
-        is_for_program = self._opened.is_set() and not request.path.startswith("/__soma")
-        if self._error_handler is not None and is_for_program:
-            trace_context.CURRENT.set(request.trace)
-            response = await self._shape_error(self._error_handler, request, error, response, shown)
-        return response
-
-    def _is_cross_site_link(self, request: Request, rejected: RequestRejected) -> bool:
-        """Return whether a user's session was ignored because another site linked to `effects`."""
-        call = request.route
-        if not (isinstance(call, _CALLS) and is_navigation(request)):
-            return False
-        info = self._handlers[call.cell or self.cell, call.handler]
-        return info.effects and rejected.reason == self.gate.csrf_reason(info, request)
-
-    async def _shape_error(
-        self,
-        handler_id: tuple[str, str],
-        request: Request,
-        error: Exception,
-        default: Response,
-        shown: dict[str, Value],
-    ) -> Response:
-        """Return the error handler's response. If that fails, log it and return `default`."""
-        cell, name = handler_id
-        try:
-            return await shape_error(
-                lambda value: self.invoke(name, [value], cell),
-                request,
-                error,
-                default,
-                shown,
-                self.app.spec.exposure.searches_messages,
-            )
-        except Exception as failure:
-            self.log.error(f"error handler '{name}' failed: {printable(str(failure))}")
-            source_map = self.app.spec.source_map
-            report_failure(as_soma_error(failure), source_map, f"error handler {cell}.{name}")
-            return default
 
     def _finish(self, request: Request, response: Response) -> Response:
         """Count a response for its route, and complete its headers."""
@@ -450,21 +336,11 @@ class ProgramSite(ABC):
             return response
         if 300 < response.status < 400 and self.app.spec.has.client_responses:
             finish_redirect(response)
-        if self._routes is not None and (route := self.route_of(request)) is not None:
-            self._routes.finish(route, response)
+        table = self.routing.table
+        if table is not None and (route := self.routing.route_of(request)) is not None:
+            table.finish(route, response)
         self.add_common_headers(request, response)
         return response
-
-    def route_of(self, request: Request) -> HttpRoute | None:
-        """Return the declared route that a request has matched, or None."""
-        call = request.route
-        if self._routes is None or not isinstance(call, _CALLS):
-            return None
-        return self._handlers[call.cell or self.cell, call.handler].route
-
-    def success_status(self, request: Request) -> int:
-        route = None if self._routes is None else self.route_of(request)
-        return 200 if route is None else route.status
 
     def _trace(self, request: Request) -> None:
         """Continue the request's trace. Start one only if spans are recorded or logs are JSON."""
@@ -477,24 +353,6 @@ class ProgramSite(ABC):
             elif request.trace is None and self.log.structured:
                 request.trace = trace_context.begin()
         trace_context.CURRENT.set(request.trace)
-
-    def handler_of(self, request: Request) -> str | None:
-        """Return the request's handler as `Cell.handler`, or None for pages and files."""
-        route = request.route
-        if isinstance(route, FastPath) and route.contract is not None:
-            return f"{self.cell}.{route.contract.name}"
-        if not isinstance(route, HandlerCall | GuardedRoute):
-            return None
-        return f"{route.cell or self.cell}.{route.handler}"
-
-    def _mutating_handler(self, route: HandlerCall | GuardedRoute) -> str:
-        """Return the handler's name if it may write regardless of the HTTP method, otherwise "".
-
-        `on request` is exempt. It receives the method and decides what a GET does, and it serves a
-        whole site whose pages other sites link to.
-        """
-        info = self._handlers[route.cell or self.cell, route.handler]
-        return info.name if info.writes_on_get and info.name != CATCH_ALL else ""
 
     async def _call_limited(
         self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
@@ -616,7 +474,7 @@ class ProgramSite(ABC):
                 await self._admission.fetch_session(request, sender)
             identity = self._identify_request(info, request, sender, caller)
             is_async, body = True, self._idempotency.idempotent(
-                body, identity, self.success_status(request), self.app.policies
+                body, identity, self.routing.success_status(request), self.app.policies
             )
         if info.memory_only or not info.is_async:
             body = body if handler_info(body) else memory_only(body)
@@ -667,7 +525,9 @@ class ProgramSite(ABC):
         self, request: Request, transaction: Transaction, value: Value, sender: str
     ) -> Response:
         """Return the response to a committed call, with the cookie for any sign-in or sign-out."""
-        response = value if type(value) is Response else reply(value, self.success_status(request))
+        response = (
+            value if type(value) is Response else reply(value, self.routing.success_status(request))
+        )
         if type(response) is FileResponse:
             response.select(self.app, request)
         elif response.is_binary:
@@ -675,7 +535,7 @@ class ProgramSite(ABC):
         if response.stream is not None:
             if isinstance(response, StreamedResponse):
                 response.requested_at = request.received_at
-            cell, _, handler = (self.handler_of(request) or "").partition(".")
+            cell, _, handler = (self.routing.handler_of(request) or "").partition(".")
             self.streams.restrict(response, (cell, handler), transaction, request, sender)
         session = transaction.session
         if session is not None:
@@ -802,9 +662,9 @@ class ProgramSite(ABC):
             if request.secured is not None:
                 response = request.secured(request, response)
         except Exception as error:  # from the program or the runtime; sent to the client
-            if self._error_handler is not None:  # it may wait, so the connection's task runs it
+            if self.errors.has_handler:  # it may wait, so the connection's task runs it
                 return Response(500, shaped=partial(self._failure, request, error, local))
-            response, _ = self._error_response(error, request, local)
+            response, _ = self.errors.default_response(error, request, local)
         return self._finish(request, response)
 
     async def invoke(
@@ -870,63 +730,6 @@ class ProgramSite(ABC):
             return f"not ready: {self.app.start_failure or delay or STARTING}"
         return ""
 
-    def _error_response(
-        self, error: Exception, request: Request, local: bool
-    ) -> tuple[Response, dict[str, Value]]:
-        """Return the response to an error, and the fields that replace its message there."""
-        if isinstance(error, RequestRejected):
-            self.log.denial(request.path, error.detail)
-            return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
-        if isinstance(error, ValidationError):
-            return validation_reply(error, self.app.spec.has.client_responses), {}
-        if isinstance(error, reentrant_calls.CallDepthExceeded):
-            return rejection_reply(508, "too many nested requests to this server"), {}
-        failure = as_soma_error(error)
-        shown = self.disclosure.error_fields(failure, request, local)
-        self.report(failure, request, shown)
-        response = error_reply(failure, shown, self.app.spec.to_wire)
-        if "request_id" in shown:  # also as a header, which survives an error handler
-            response.headers += (("Soma-Request-Id", shown["request_id"]),)
-        response.location = self.error_location(failure)
-        return response, shown
-
-    def report(
-        self, error: SomaError, request: Request, shown: dict[str, Value], subject: str = ""
-    ) -> None:
-        """Log what the `shown` fields withhold, and tell error trackers of a failure."""
-        request_id, source_map = shown.get("request_id"), self.app.spec.source_map
-        is_failure = error_status(error) >= 500 and not isinstance(error, ShedCall)
-        if request_id is None and not is_failure:
-            return
-        # A path may hold a user's data, and would split one failure into many.
-        handler, route = self.handler_of(request), self.route_of(request)
-        subject = subject or f"{request.method} {route.path if route else handler or 'page'}"
-        if request_id is not None:
-            at = locate(error, source_map)
-            self.log.withheld(request_id, str(error), subject, at and f"{at.file}:{at.line}")
-        if is_failure:
-            report_failure(
-                error,
-                source_map,
-                subject,
-                request.span,
-                route=subject,
-                handler=handler,
-                user=request.user,
-                request_id=request_id,
-                client_request_id=request.headers.get(b"x-request-id", b"").decode("latin-1")
-                or None,
-                trace_id=None if request.trace is None else request.trace.id,
-            )
-
-    def error_location(self, error: SomaError) -> str | None:
-        """Return an error's location for the log. A failure has one more line for each caller."""
-        location = locate(error, self.app.spec.source_map)
-        if location is None:
-            return None
-        chain = () if is_rejection(error) else callers(error, self.app.spec.source_map)
-        return "\n".join([str(location), *chain])
-
     def unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""
         reason = ("" if self._node is None else self._node.unready()) or self.app.loops.unready()
@@ -938,7 +741,9 @@ class ProgramSite(ABC):
     def add_common_headers(self, request: Request, response: Response) -> None:
         """Add the headers that cells declare, and those for the origins in `[serve] cors`."""
         if self._cell_headers is not None and not request.path.startswith("/__soma"):
-            self._cell_headers.add((self.handler_of(request) or "").partition(".")[0], response)
+            self._cell_headers.add(
+                (self.routing.handler_of(request) or "").partition(".")[0], response
+            )
         if self._cors:
             response.headers = self.origins.headers_for(request, response)
 
@@ -977,35 +782,3 @@ def make_cell_headers(dispatcher: Dispatcher, exposure: Exposure) -> CellHeaders
         for cell, _ in dispatcher.handlers
     }
     return CellHeaders(declared) if any(declared.values()) else None
-
-
-def make_route_table(
-    handlers: dict[tuple[str, str], HandlerInfo], contracts: ContractRegistry
-) -> RouteTable | None:
-    """Return the routes that the handlers declare, if any."""
-    endpoints, token_paths = [], set()
-    for (cell, _), info in handlers.items():
-        if info.route is not None:
-            endpoints.append(Endpoint(info.route, cell, partial(RouteParameters, info, contracts)))
-            if is_token_endpoint(info, contracts):
-                token_paths.add(info.route.path)
-    return RouteTable(endpoints, token_paths) if endpoints else None
-
-
-def make_router(dispatcher: Dispatcher, routes: RouteTable | None) -> Router:
-    """Return the router for the published handlers."""
-    infos, served, contracts = dispatcher.handlers, dispatcher.served, dispatcher.contracts
-    guarded = {
-        handler_id: bool(info.requests)
-        for handler_id, info in infos.items()
-        if info.identifies_caller or info.access or info.rate_limits
-    }
-    signed = {
-        handler_id for handler_id, info in infos.items() if info.access and info.access.signed
-    }
-    if routes is not None:
-        infos = {handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL}
-    own = [info.given for (cell, _), info in infos.items() if cell == served]
-    others = [(cell, info.given) for (cell, _), info in infos.items()]
-    codecs, loose = contracts.codecs, contracts.loose
-    return Router(served, own, codecs, loose, others, guarded, signed, routes)

@@ -67,8 +67,8 @@ class HttpServer:
 
     def _end(self, span: TraceSpan, request: Request, response: Response, sender: str) -> None:
         """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
-        route = self.site.route_of(request)
-        handler = self.site.handler_of(request) if route is None else route.path
+        route = self.site.routing.route_of(request)
+        handler = self.site.routing.handler_of(request) if route is None else route.path
         name, attributes = method_attributes(request.method)
         attributes |= {
             "http.response.status_code": response.status,
@@ -86,7 +86,7 @@ class HttpServer:
         """Return the extra fields for a request's JSON log record."""
         location, *callers = (response.location or "").split("\n")
         return {
-            "handler": self.site.handler_of(request),
+            "handler": self.site.routing.handler_of(request),
             "entity": request.entity,
             "rows_read": request.call and request.call.rows_read,
             "round_trips": request.call and request.call.round_trips,

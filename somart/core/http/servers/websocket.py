@@ -161,12 +161,12 @@ class SocketAccess:
             return validation_message(invalid, site.app.spec.has.client_responses)
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
-            location = site.error_location(failure)
+            location = site.errors.location(failure)
             site.log.error(f"websocket: {printable(str(failure))}")
             if location is not None:
                 site.log.location(location)
-            shown = site.disclosure.socket_error(failure, self._request, self._local)
-            site.report(failure, self._request, shown, "websocket")
+            shown = site.errors.disclosure.socket_error(failure, self._request, self._local)
+            site.errors.report(failure, self._request, shown, "websocket")
             return to_json(shown) if shown else f'{{"error":{to_json(str(failure))}}}'
 
 

@@ -1,0 +1,155 @@
+"""The responses to failed requests, and their reports to the log and to error trackers."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+
+import trio
+
+from ...base.log_escaping import printable
+from ...context import trace_context
+from ...errors import SomaError, as_soma_error, error_status
+from ...executor import reentrant_calls
+from ...executor.call_queue import ShedCall
+from ...model.error_location import callers, locate
+from ...txn.outcomes.call_metrics import is_rejection
+from ...txn.outcomes.failure_reports import report_failure
+from ...txn.program import ProgramSpec
+from ...validation.handler_signature import ValidationError
+from ...values import Value
+from ..access.authenticator import Authenticator
+from ..messages.message import Request, RequestRejected, Response
+from ..messages.site_log import SiteLog
+from ..routes.disclosure import Disclosure
+from ..routes.error_handler import shape_error
+from ..routes.navigation import continue_page, is_navigation
+from ..routes.response_builder import error_reply, rejection_reply, validation_reply
+from .site_routing import SiteRouting
+
+Invoke = Callable[[str, Sequence[Value], str], Awaitable[Value]]
+"""Runs a handler, given its name, its arguments and its cell."""
+
+
+class SiteErrors:
+    """Turns errors into responses. Once the site has `opened`, an `[error_handler]` shapes them."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        routing: SiteRouting,
+        gate: Authenticator,
+        log: SiteLog,
+        invoke: Invoke,
+        opened: trio.Event,
+    ) -> None:
+        self._spec = spec
+        self._routing = routing
+        self._gate = gate
+        self._log = log
+        self._invoke = invoke
+        self._opened = opened
+        self.disclosure = Disclosure(spec)
+        shaping = (key for key, info in routing.handlers.items() if info.error_handler)
+        self._handler = next(shaping, None)
+        self.has_handler = self._handler is not None
+
+    async def respond(self, request: Request, error: Exception, local: bool) -> Response:
+        """Report an error, and return its response without the common headers."""
+        response, shown = self.default_response(error, request, local)
+        if isinstance(error, RequestRejected) and self._is_cross_site_link(request, error):
+            return continue_page(request, error.reason)
+        is_for_program = self._opened.is_set() and not request.path.startswith("/__soma")
+        if self.has_handler and is_for_program:
+            trace_context.CURRENT.set(request.trace)
+            response = await self.shape(request, error, response, shown)
+        return response
+
+    def _is_cross_site_link(self, request: Request, rejected: RequestRejected) -> bool:
+        """Return whether a user's session was ignored because another site linked to `effects`."""
+        info = self._routing.info_of(request)
+        if info is None or not is_navigation(request):
+            return False
+        return info.effects and rejected.reason == self._gate.csrf_reason(info, request)
+
+    async def shape(
+        self,
+        request: Request,
+        error: Exception,
+        default: Response,
+        shown: dict[str, Value],
+    ) -> Response:
+        """Return the error handler's response, or `default` if there is none or it fails."""
+        if self._handler is None:
+            return default
+        cell, name = self._handler
+        try:
+            return await shape_error(
+                lambda value: self._invoke(name, [value], cell),
+                request,
+                error,
+                default,
+                shown,
+                self._spec.exposure.searches_messages,
+            )
+        except Exception as failure:
+            self._log.error(f"error handler '{name}' failed: {printable(str(failure))}")
+            source_map = self._spec.source_map
+            report_failure(as_soma_error(failure), source_map, f"error handler {cell}.{name}")
+            return default
+
+    def default_response(
+        self, error: Exception, request: Request, local: bool
+    ) -> tuple[Response, dict[str, Value]]:
+        """Return the response to an error, and the fields that replace its message there."""
+        if isinstance(error, RequestRejected):
+            self._log.denial(request.path, error.detail)
+            return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
+        if isinstance(error, ValidationError):
+            return validation_reply(error, self._spec.has.client_responses), {}
+        if isinstance(error, reentrant_calls.CallDepthExceeded):
+            return rejection_reply(508, "too many nested requests to this server"), {}
+        failure = as_soma_error(error)
+        shown = self.disclosure.error_fields(failure, request, local)
+        self.report(failure, request, shown)
+        response = error_reply(failure, shown, self._spec.to_wire)
+        if "request_id" in shown:  # also as a header, which survives an error handler
+            response.headers += (("Soma-Request-Id", shown["request_id"]),)
+        response.location = self.location(failure)
+        return response, shown
+
+    def report(
+        self, error: SomaError, request: Request, shown: dict[str, Value], subject: str = ""
+    ) -> None:
+        """Log what the `shown` fields withhold, and tell error trackers of a failure."""
+        request_id, source_map = shown.get("request_id"), self._spec.source_map
+        is_failure = error_status(error) >= 500 and not isinstance(error, ShedCall)
+        if request_id is None and not is_failure:
+            return
+        # A path may hold a user's data, and would split one failure into many.
+        handler, route = self._routing.handler_of(request), self._routing.route_of(request)
+        subject = subject or f"{request.method} {route.path if route else handler or 'page'}"
+        if request_id is not None:
+            at = locate(error, source_map)
+            self._log.withheld(request_id, str(error), subject, at and f"{at.file}:{at.line}")
+        if is_failure:
+            report_failure(
+                error,
+                source_map,
+                subject,
+                request.span,
+                route=subject,
+                handler=handler,
+                user=request.user,
+                request_id=request_id,
+                client_request_id=request.headers.get(b"x-request-id", b"").decode("latin-1")
+                or None,
+                trace_id=None if request.trace is None else request.trace.id,
+            )
+
+    def location(self, error: SomaError) -> str | None:
+        """Return an error's location for the log. A failure has one more line for each caller."""
+        location = locate(error, self._spec.source_map)
+        if location is None:
+            return None
+        chain = () if is_rejection(error) else callers(error, self._spec.source_map)
+        return "\n".join([str(location), *chain])
