@@ -18,7 +18,7 @@ from somart.core.storage.value_codec import decode, encode
 from somart.core.validation.declared_types import STORED
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values.json_codec import to_json
-from somart.core.values.scalars import JSON_NATIVE, SCALARS
+from somart.core.values.scalars import FORMATS, JSON_NATIVE, PRIMITIVES, SCALARS
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 from tests.support.programs import compile_program
 
@@ -95,3 +95,7 @@ def test_the_simulator_draws_valid_values(scalar, app):
 
 def test_sample_uuids_name_the_rows_that_a_search_creates():
     assert SCALARS["UUID"].samples == tuple(map(nth_uuid, (1, 2, 3)))
+
+
+def test_each_scalar_is_a_primitive_or_a_format():
+    assert [*PRIMITIVES, *FORMATS] == list(SCALARS)
