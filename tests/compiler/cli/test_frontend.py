@@ -1,6 +1,7 @@
 """`[serve] frontend`, `soma openapi`, and what browsers meet across origins."""
 
 import json
+import os
 import sys
 from pathlib import Path
 
@@ -57,6 +58,16 @@ def check_paths(client):
     assert client.get("/static/a.js").text == "a"
 
 
+def check_rebuilt_page(client, index):
+    """A reproducible build changes neither the size nor the mtime of index.html."""
+    cached = {"If-None-Match": client.get("/").headers["etag"]}
+    assert client.get("/", headers=cached).status_code == 304
+    before = index.stat()
+    index.write_text(PAGE.replace("App", "New"))
+    os.utime(index, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert client.get("/", headers=cached).text == "<h1>New</h1>"
+
+
 def check_bundle(client):
     bundle = client.get(BUNDLE)
     assert (bundle.text, bundle.headers["content-encoding"]) == (SCRIPT, "gzip")
@@ -81,6 +92,8 @@ def test_a_node_serves_the_front_end(project, soma, run_module, tmp_path, is_bui
         with httpx.Client(base_url=server.url) as client:
             check_paths(client)
             check_bundle(client)
+            if not is_built:
+                check_rebuilt_page(client, tmp_path / "project/web/index.html")
             preflight = {"Origin": "http://127.0.0.1:5173", "Access-Control-Request-Method": "GET"}
             client.options("/api/cards", headers=preflight)
         assert server.call("/openapi.json") == json.loads(soma("openapi", "project/app.cell").out)

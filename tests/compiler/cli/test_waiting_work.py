@@ -110,6 +110,19 @@ def test_overdue_jobs_degrade_the_verdict(monkeypatch):
     assert item["message"].startswith("Shop.mail has 1 job overdue, and no node runs any")
 
 
+def test_a_new_job_does_not_hide_an_overdue_one(monkeypatch):
+    program = load_text(PROGRAM, "shop.cell", edition="2028").program
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    with App(spec, StandaloneEngine()) as app:
+        app.call("Shop", "order", [1])
+        now = app.engine.clock() + 61_000
+        monkeypatch.setattr(app.engine, "clock", lambda: now)
+        app.call("Shop", "order", [2])
+        now += 5_000
+        [item] = waiting(state_of(app, {}, None))
+    assert item["message"].startswith("Shop.mail has 2 jobs overdue")
+
+
 def test_a_declined_request_of_a_job_is_no_failure(tmp_path):
     with start(tmp_path, None) as node:
         node.ready()

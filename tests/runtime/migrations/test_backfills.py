@@ -93,6 +93,21 @@ def test_a_backfill_copies_between_slots_of_one_name(shop):
     assert migrated(shop)[1] == ["A", "none", "A"]
 
 
+def test_a_backfill_keeps_expiry_times(tmp_path, capsys):
+    def expiry(app):
+        return app.engine.hints().get(app.top_level[0].orders.table, "1").expires
+
+    shop = Project(tmp_path, capsys, SHOP.replace("[persistent]", "[persistent, ttl(1d)]", 1))
+    with shop.started() as call:
+        call("put", 1, {"user": "ann"})
+        before = expiry(call.app)
+    backfill(shop, LANG, "orders", 'orders.set(key, { ...row, lang: "de" })')
+    with shop.started() as call:
+        call.finish()
+        assert call("rows")[0][0]["lang"] == "de"
+        assert expiry(call.app) == before > 0
+
+
 def test_each_row_counts_once_across_restarts(shop):
     backfill(shop, {}, "orders,users", COUNT)
     spec = shop.spec()
