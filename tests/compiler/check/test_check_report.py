@@ -13,8 +13,12 @@ from somac.frontend.diagnostics import Diagnostic, Severity
 ERROR = Diagnostic("E110", Severity.ERROR, "duplicate", kind="duplicate_slot", fix="rename")
 WARNING = Diagnostic("W101", Severity.WARNING, "unknown", fix="remove")
 NOTE = Diagnostic("N102", Severity.NOTE, "added", fix="write it")
-ADVISORY = Diagnostic("W193", Severity.WARNING, "advisory: cost", fix="bound it")
-PROVEN = Diagnostic("N197", Severity.NOTE, "✓ proven", counted=False, notes=("    detail",))
+ADVISORY = Diagnostic(
+    "W193", Severity.WARNING, "advisory: cost", fix="bound it", has_own_label=True
+)
+PROVEN = Diagnostic(
+    "N197", Severity.NOTE, "✓ proven", counted=False, notes=("    detail",), has_own_label=True
+)
 
 
 def test_nothing_to_report() -> None:

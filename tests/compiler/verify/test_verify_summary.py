@@ -100,14 +100,15 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
 
 def test_summary_with_calls_fits_on_a_screen() -> None:
     calls = tuple(f"soma run app.cell buy {number}" for number in range(6))
-    doubt = Finding("warning", "`buy(1)` can fail with an error", calls=calls)
-    same = Finding("warning", "`sell(1)` can fail with an error", calls=calls)
+    outcome = "can fail with an error"
+    doubt = Finding("warning", f"`buy(1)` {outcome}", calls=calls, call_outcome=outcome)
+    same = replace(doubt, sentence=f"`sell(1)` {outcome}")
     broken = Finding("fail", "it happens", "no order ships unpaid", calls=calls[:3])
     report = replace(report_on(machine("a -> b")), findings=(broken, doubt, same))
     lines = laid_out(summary_from_report(summarize_report(report)))
     assert len([line for line in lines if line.endswith(("buy 0", "buy 2"))]) == 4
     assert not any("sell" in line for line in lines)  # for the same reason
-    many = [replace(doubt, sentence=f"`buy` can fail: {number}") for number in range(9)]
+    many = [Finding("warning", f"`buy` can fail: {number}", calls=calls) for number in range(9)]
     lines = laid_out(
         summary_from_report(summarize_report(replace(report, findings=(broken, *many))))
     )
