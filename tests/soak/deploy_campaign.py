@@ -23,7 +23,8 @@ from pathlib import Path
 
 from tests.soak.deploy_programs import CHANGES, CUSTOMERS, Shop
 from tests.support.ports import free_port
-from tests.support.postgres import PostgresServer, wait_until
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 BACKENDS = {"postgres": 1, "shards": 2, "raft": 0}
 """The number of databases of each."""

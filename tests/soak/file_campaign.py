@@ -18,7 +18,8 @@ from pathlib import Path
 
 from somart.core.txn.slots.file_store import CHUNK_BYTES, CHUNKS
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import PostgresServer, wait_until
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 MB, MIB = 10**6, 2**20
 MOST_ADDED_MIB = 100

@@ -24,8 +24,9 @@ from pathlib import Path
 
 import somart
 from somart.core.http.auth.api_keys import add_to_file, new_key
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 START_SECONDS, MEBIBYTES, SILENCE_SECONDS = 2.0, 300, 0.1
 OBSERVED_SECONDS = 30
@@ -103,7 +104,9 @@ def fill(node, count, kinds, key):
         batch = {"kind": kinds[number % len(kinds)], "first": first}
         batch["last"] = min(count, first + BATCH)
         # On a busy machine a quorum can be late. A batch that is repeated only adds jobs.
-        until(lambda b=batch: node.request("POST", "/fill", b).status == 200, "jobs are accepted")
+        wait_until(
+            lambda b=batch: node.request("POST", "/fill", b).status == 200, "jobs are accepted"
+        )
     seconds, memory = time.monotonic() - began, peak_mebibytes(node)
     say(f"{count} jobs enqueued in {seconds:.0f} s, with at most {memory:.0f} MiB")
     return memory < MEBIBYTES
@@ -118,8 +121,8 @@ def restart(node, how):
     start, start_cpu = time.monotonic() - began, sum(cpu_by_thread(node).values())
     prober = Prober(node)
     prober.start()
-    until(lambda: node.request("POST", f"/probe/{how}").status == 200, "a job is accepted")
-    until(lambda: node.get(f"/noted/{how}")["found"], "a new job has run")
+    wait_until(lambda: node.request("POST", f"/probe/{how}").status == 200, "a job is accepted")
+    wait_until(lambda: node.get(f"/noted/{how}")["found"], "a new job has run")
     first_job = time.monotonic() - began
     for page in ("state", "metrics"):
         node.get(f"/__soma/{page}")

@@ -21,12 +21,14 @@ import tempfile
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 CELL = """cell Big {
     memory { data: Map<String, String> [persistent] }
@@ -121,12 +123,7 @@ class Node:
         self.process.wait(PATIENCE_SECONDS)
 
 
-def until(condition: Callable[[], bool], what: str) -> None:
-    pause, deadline = threading.Event(), time.monotonic() + WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"waited {WAIT_SECONDS} s in vain until {what}")
-        pause.wait(1.0)
+wait_patiently = partial(wait_until, seconds=WAIT_SECONDS, pause=1)
 
 
 class Client(threading.Thread, ABC):
@@ -255,7 +252,7 @@ def cluster(folder: Path) -> Iterator[list[Node]]:
     try:
         for name in ("n1", "n2", "n3"):
             nodes.append(Node(folder, name, nodes[0] if nodes else None))
-            until(nodes[-1].ready, f"{name} is ready")
+            wait_patiently(nodes[-1].ready, f"{name} is ready")
         yield nodes
     finally:
         for node in nodes:
@@ -268,11 +265,11 @@ def grow(nodes: list[Node], folder: Path, clients: list[Client]) -> None:
     newcomer = Node(folder, "n4", nodes[0])
     everybody = [*nodes, newcomer]
     try:
-        until(newcomer.ready, "the fourth node is ready")
+        wait_patiently(newcomer.ready, "the fourth node is ready")
         ready = time.monotonic() - begin
         for client in clients:
             client.nodes = everybody
-        until(lambda: moved(everybody), "all is where it belongs")
+        wait_patiently(lambda: moved(everybody), "all is where it belongs")
         print(f"the fourth node was ready after {ready:.1f} s, and all had moved after", end=" ")
         print(f"{time.monotonic() - begin:.1f} s", flush=True)
     finally:
@@ -296,7 +293,7 @@ def main(keys: int) -> int:
         with cluster(folder) as nodes:
             took = fill(nodes, keys)
             print(f"{keys:,} keys written in {took:.0f} s, {keys / took:,.0f} per second")
-            until(lambda: settled(nodes), "all is where it belongs")
+            wait_patiently(lambda: settled(nodes), "all is where it belongs")
             print("\n".join(node.sizes() for node in nodes), flush=True)
             readers: list[Client] = [Reader(list(nodes), seed, keys) for seed in range(READERS)]
             writer = Writer(list(nodes), READERS)
@@ -307,7 +304,7 @@ def main(keys: int) -> int:
                 client.end()
             print(times("reads meanwhile", readers))
             print(times("writes meanwhile", [writer]))
-            until(lambda: settled(nodes), "all is where it belongs")
+            wait_patiently(lambda: settled(nodes), "all is where it belongs")
             wrong = [line for client in (*readers, writer) for line in client.wrong]
             wrong += writer.missing()
             print("\n".join(node.sizes() for node in nodes), flush=True)

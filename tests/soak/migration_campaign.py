@@ -29,10 +29,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from tests.backends.cluster.processes import PACKAGE, Node, until
+from tests.backends.cluster.processes import PACKAGE, Node
 from tests.soak.conduit_versions import versions
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4
@@ -201,7 +202,7 @@ class Campaign:
             assert not (wrong := [one.wrong for one in self.clients if one.wrong]), wrong
             return condition()
 
-        until(holds, what, PATIENCE)
+        wait_until(holds, what, PATIENCE)
 
     def start(self, node: Node, package: Path) -> None:
         node.package = package
@@ -379,7 +380,9 @@ class Campaign:
             for n, facts in zip(range(first, last), page, strict=True):
                 self.clients[n % CLIENTS].compare(n, facts)
         wanted = set().union(*(client.notices for client in self.clients))
-        until(lambda: set(self.operator.request("GET", "/notices")) == wanted, "the jobs have run")
+        wait_until(
+            lambda: set(self.operator.request("GET", "/notices")) == wanted, "the jobs have run"
+        )
 
 
 def progress_of(node: Node) -> dict[str, Any]:

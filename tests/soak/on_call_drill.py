@@ -18,6 +18,7 @@ import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from tests.backends.cluster.machines import Network, full, small_disk
 from tests.support.paths import ROOT
 from tests.support.postgres import PostgresServer
 from tests.support.sentry_receiver import TRACKING, SentryReceiver
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
 ENVIRONMENT = {
@@ -35,15 +37,9 @@ ENVIRONMENT = {
 }
 WAIT_SECONDS = 480
 BEGAN = time.monotonic()
-PAUSE = threading.Event()  # never set
 
 
-def until(condition, what):
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        PAUSE.wait(1)
-    return result
+wait_patiently = partial(wait_until, seconds=WAIT_SECONDS, pause=1)
 
 
 def fetch(url, body=None, token=""):
@@ -133,7 +129,9 @@ class Desk:
         log = ["--log-file", self.drill.folder / f"{self.name}-{port}.log"]
         command = [sys.executable, "-m", "helpdesk", "-p", str(port), "--data", self.data]
         self.drill.run([*command, *metrics, *log, *options], ENVIRONMENT | settings)
-        until(lambda: fetch(f"http://127.0.0.1:{port}/__soma/ready")[0] == 200, "it is ready")
+        wait_patiently(
+            lambda: fetch(f"http://127.0.0.1:{port}/__soma/ready")[0] == 200, "it is ready"
+        )
 
     def post(self, path, body=b"", token=""):
         return fetch(self.url + path, body, token)
@@ -156,19 +154,25 @@ class Desk:
         return [item for item in items if item["level"] != "ok" and text in json.dumps(item)]
 
     def expect(self, alert, text):
-        until(lambda: alert in self.drill.alerts(self.name), f"{self.name} fires {alert}")
-        item = until(lambda: self.problems(text), f"the dashboard of {self.name} names {text}")[0]
+        wait_patiently(lambda: alert in self.drill.alerts(self.name), f"{self.name} fires {alert}")
+        item = wait_patiently(
+            lambda: self.problems(text), f"the dashboard of {self.name} names {text}"
+        )[0]
         verdict = self.state()["verdict"]["word"]
         assert verdict != "Healthy"
         self.say(f"{alert} fires; {verdict}: {item.get('message') or item.get('text')}")
 
     def expect_report(self, text):
-        event = until(lambda: self.sentry.about(text), f"Sentry has {text} of {self.name}")[0]
+        event = wait_patiently(
+            lambda: self.sentry.about(text), f"Sentry has {text} of {self.name}"
+        )[0]
         self.say(f"Sentry: {event['logentry']['formatted']}")
 
     def expect_recovery(self, text):
-        until(lambda: not self.problems(text), f"the dashboard of {self.name} drops {text}")
-        until(lambda: not self.drill.alerts(self.name), f"the alerts of {self.name} clear")
+        wait_patiently(
+            lambda: not self.problems(text), f"the dashboard of {self.name} drops {text}"
+        )
+        wait_patiently(lambda: not self.drill.alerts(self.name), f"the alerts of {self.name} clear")
         self.say("all alerts have cleared")
 
     def say(self, text):
@@ -189,7 +193,7 @@ def hanging_provider(desk):
     desk.provider.responds.clear()
     desk.order_seats()
     threading.Thread(target=desk.post, args=("/drill/quote",)).start()
-    until(lambda: "/quote" in desk.provider.paths, "the quote waits for the provider")
+    wait_patiently(lambda: "/quote" in desk.provider.paths, "the quote waits for the provider")
     threading.Thread(target=desk.post, args=("/drill/values", None)).start()
     desk.expect("SomaCellBlocked", "Drill.quote blocks")
     desk.expect("SomaJobsKeepFailing", "upgrade.charging")
@@ -220,7 +224,9 @@ def full_disk(desk):
     desk.stack.enter_context(small_disk(desk.data, 16))
     desk.start()
     with full(desk.data):
-        until(lambda: desk.post("/drill/notes", {"text": "x" * 50_000})[0] != 200, "a write fails")
+        wait_patiently(
+            lambda: desk.post("/drill/notes", {"text": "x" * 50_000})[0] != 200, "a write fails"
+        )
         desk.expect("SomaDiskFull", "the disk is full")
         desk.expect_report("disk")
     desk.expect_recovery("the disk is full")
@@ -273,7 +279,9 @@ class Drill:
             "--log.level=warn",
         ]
         self.run(["ip", "netns", "exec", self._space, "prometheus", *options])
-        until(lambda: fetch(f"http://{self._prometheus}:9090/api/v1/rules")[0] == 200, "it runs")
+        wait_patiently(
+            lambda: fetch(f"http://{self._prometheus}:9090/api/v1/rules")[0] == 200, "it runs"
+        )
 
     def query(self, expression):
         form = urllib.parse.urlencode({"query": expression}).encode()

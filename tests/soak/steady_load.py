@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tests.soak.deploy_campaign import SOMA, request
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 CLIENTS, ROWS, SAMPLES, SLACK_MIB = 16, 48, 20, 3
 SOURCE = """cell type Ticket { owner: Int, edits: Int, text: String }

@@ -25,7 +25,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 CELL = """cell Vault {
     memory { data: Map<String, String> [persistent] }
@@ -197,7 +198,7 @@ def main(megabytes: int) -> None:
             told(cluster.nodes)
             with phase("one is killed and comes back", [first, second], rows):
                 third.kill()
-                until(lambda: first.observe_change()[third.name] != "alive", "it is missed")
+                wait_until(lambda: first.observe_change()[third.name] != "alive", "it is missed")
                 third.start()
                 wait(third, rows)
             with phase("all three serve", cluster.nodes, rows):
@@ -206,9 +207,9 @@ def main(megabytes: int) -> None:
 
 
 def wait(node: Node, rows: int) -> None:
-    until(node.ready, f"{node.name} is ready", PATIENCE_SECONDS)
+    wait_until(node.ready, f"{node.name} is ready", PATIENCE_SECONDS)
     node.patience = 60
-    until(lambda: has_all(node, rows), f"{node.name} has all", PATIENCE_SECONDS)
+    wait_until(lambda: has_all(node, rows), f"{node.name} has all", PATIENCE_SECONDS)
 
 
 def has_all(node: Node, rows: int) -> bool:

@@ -11,7 +11,7 @@ import pytest
 from playwright.sync_api import Browser, sync_playwright
 
 CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser"))), None)
-NEEDED = pytest.mark.skipif(CHROMIUM is None, reason="no `chromium` on this machine")
+needs_browser = pytest.mark.skipif(CHROMIUM is None, reason="no `chromium` on this machine")
 QUIET = [
     "--disable-quic",
     "--no-first-run",
@@ -31,3 +31,10 @@ def opened_browser() -> Iterator[Browser]:
         )
         yield opened
         opened.close()
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    """The browser that the tests of a file share. They cannot open another beside it."""
+    with opened_browser() as opened:
+        yield opened

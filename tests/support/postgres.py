@@ -16,9 +16,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from pathlib import Path
@@ -28,6 +26,7 @@ import psycopg
 import pytest
 
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 USER = "soma"
 """Owns the databases of the tests, and has no other privilege."""
@@ -41,7 +40,6 @@ SETTINGS = {
     "dynamic_shared_memory_type": "mmap",  # in the data directory, so that a kill leaks nothing
     "fsync": "off",  # killing processes does not lose what the kernel has cached
 }
-_PAUSE = threading.Event()  # never set
 
 
 def _find_programs() -> Path | None:
@@ -55,15 +53,6 @@ def _find_programs() -> Path | None:
 PROGRAMS = _find_programs()
 MISSING = "no PostgreSQL on this machine (Debian: apt-get install postgresql)"
 needs_postgres = pytest.mark.skipif(PROGRAMS is None, reason=MISSING)
-
-
-def wait_until(condition: Callable[[], Any], what: str, seconds: float = 60) -> Any:
-    """Return the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        _PAUSE.wait(0.02)
-    return result
 
 
 def url_of(database: str, *ports: int, user: str = USER) -> str:

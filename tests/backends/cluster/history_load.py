@@ -27,7 +27,8 @@ from tests.backends.cluster.history_operations import (
     keep,
     wrong_with,
 )
-from tests.backends.cluster.processes import Node, until
+from tests.backends.cluster.processes import Node
+from tests.support.waiting import wait_until
 
 CLIENTS = 6
 PATIENCE = (1.5, 6.0)
@@ -177,7 +178,7 @@ class Load:
         """Waits until so many more calls have happened, on each of the nodes if there are any."""
         since = self.now()
         groups: list[list[str]] = [[node.name] for node in nodes] or [[]]
-        until(
+        wait_until(
             lambda: all(self.happened(since, names) >= count for names in groups),
             f"{count} calls {what}",
         )
@@ -185,7 +186,7 @@ class Load:
     def health_problem(self, node: Node) -> None:
         """Waits until a client has felt that something is wrong with that node."""
         since = self.now()
-        until(
+        wait_until(
             lambda: any(
                 one.node == node.name and one.outcome != OK and one.began >= since
                 for one in list(self.told)
@@ -208,7 +209,9 @@ class Load:
     def _read_on(self, number: int, node: Node, wanted: Sequence[FieldFilter]) -> None:
         client = Client(self, 2 * number, node)  # an even number: it keeps its connection
         for asked in wanted:
-            until(lambda asked=asked: client.call(asked).outcome == OK, f"{node.name}: {asked}")
+            wait_until(
+                lambda asked=asked: client.call(asked).outcome == OK, f"{node.name}: {asked}"
+            )
         client.close()
 
     def verdict(self, folder: Path) -> list[str]:

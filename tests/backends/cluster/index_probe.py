@@ -6,8 +6,9 @@ from contextlib import suppress
 from dataclasses import replace
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, until
+from tests.backends.cluster.processes import Cluster
 from tests.backends.cluster.strong_faults import killed
+from tests.support.waiting import wait_until
 
 SMALL_CACHE = ("--cache", "1MiB")
 """The options with which the slot and its indexes are on disk."""
@@ -66,7 +67,7 @@ def patient_caller(node):
                 responses.append(replace(node, patience=60).request("POST", path))
             return responses and responses[-1].status == 200
 
-        until(succeeded, f"{node.name} serves {path}")
+        wait_until(succeeded, f"{node.name} serves {path}")
         return responses[-1].body
 
     return call

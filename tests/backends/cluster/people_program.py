@@ -1,6 +1,6 @@
 """A program that copies personal data into each of the runtime's stores, and searches for it."""
 
-from tests.backends.cluster.processes import until
+from tests.support.waiting import wait_until
 
 ERASED, KEPT = "erased-person", "kept-person"
 
@@ -49,7 +49,7 @@ def post(node, handler, key=None, **arguments):
 
 def join(node, name):
     assert post(node, "join", f"key-{len(name)}", id=name).status == 200
-    until(lambda: "done" in str(post(node, "greeted", id=name).body), "the job has run")
+    wait_until(lambda: "done" in str(post(node, "greeted", id=name).body), "the job has run")
 
 
 def files_with(marker, *folders):

@@ -13,8 +13,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -26,11 +24,9 @@ from somart.core.base.editions import LATEST
 from tests.support import forked
 from tests.support.ports import free_port
 from tests.support.programs import with_edition
+from tests.support.waiting import WAIT_SECONDS, wait_until
 
-WAIT_SECONDS = 60.0
-"""Bounds what never comes: on a busy machine all takes its time."""
 PACKAGE = "nodes"
-_PAUSE = threading.Event()  # never set
 
 MANIFEST = """
 [package]
@@ -59,16 +55,6 @@ def build(
     command = ["build", str(folder / "nodes.cell"), "-o", str(dist), "--runtime", runtime]
     assert run_command(command) == 0
     return dist
-
-
-def until(condition: Callable[[], object], what: str, seconds: float = WAIT_SECONDS) -> None:
-    """Waits for a condition; fails with what was waited for. Asks the less often the longer it has
-    waited: the nodes need the processors themselves."""
-    begun = time.monotonic()
-    while not condition():
-        waited = time.monotonic() - begun
-        assert waited < seconds, f"waited {seconds} s in vain: {what}"
-        _PAUSE.wait(min(0.1, 0.02 + waited / 20))
 
 
 @dataclass
@@ -162,7 +148,7 @@ class Node:
             return False
 
     def wait_ready(self) -> None:
-        until(self.ready, f"{self.name} is ready")
+        wait_until(self.ready, f"{self.name} is ready")
 
     def status(self) -> dict[str, Any]:
         """Return the response of `/__soma/cluster`."""
@@ -241,13 +227,15 @@ class Cluster:
         """Waits until all nodes see each other alive."""
         names = {node.name: "alive" for node in self.nodes}
         for node in self.nodes:
-            until(lambda node=node: node.observe_change() == names, f"{node.name} sees all alive")
+            wait_until(
+                lambda node=node: node.observe_change() == names, f"{node.name} sees all alive"
+            )
 
     def all_vote(self) -> None:
         """Waits until each node counts for a majority of strong memory: then any one may die."""
         voters = sorted(node.name for node in self.nodes)
         for node in self.nodes:
-            until(
+            wait_until(
                 lambda node=node: node.status()["consensus"]["voters"] == voters, f"{voters} vote"
             )
 

@@ -9,7 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.backends.cluster.machines import Network, WallClock
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
+from tests.support.waiting import wait_until
 
 PROGRAM = Path(__file__).parent / "strong_histories.cell"
 
@@ -18,9 +19,11 @@ def all_vote(nodes: Sequence[Node]) -> None:
     """Waits until the nodes are one group that takes writes."""
     voters = sorted(node.name for node in nodes)
     for node in nodes:
-        until(lambda n=node: n.status()["consensus"]["voters"] == voters, f"{voters} vote")
-        until(lambda n=node: n.request("POST", "/clock").status == 200, f"{node.name} runs")
-        until(lambda n=node: n.request("POST", "/status/none").status == 200, f"{node.name} reads")
+        wait_until(lambda n=node: n.status()["consensus"]["voters"] == voters, f"{voters} vote")
+        wait_until(lambda n=node: n.request("POST", "/clock").status == 200, f"{node.name} runs")
+        wait_until(
+            lambda n=node: n.request("POST", "/status/none").status == 200, f"{node.name} reads"
+        )
 
 
 def leader_of(nodes: Sequence[Node]) -> Node:
@@ -35,7 +38,7 @@ def leader_of(nodes: Sequence[Node]) -> Node:
             return False
         return len(found) == 1 and not found.isdisjoint(node.name for node in nodes)
 
-    until(known, "one leader")
+    wait_until(known, "one leader")
     return next(node for node in nodes if node.name in found)
 
 

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.machines import Network
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
 from tests.backends.cluster_unit.authority import Authority
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -37,11 +38,13 @@ def start(nodes: Cluster, folder: Path, hosts: Sequence[str], listens: str) -> N
 
 def assert_all_hear_each_other(nodes: Cluster, number: int) -> None:
     for node in nodes.nodes:
-        until(lambda node=node: is_linked(node, len(nodes.nodes) - 1), f"{node.name} has its links")
+        wait_until(
+            lambda node=node: is_linked(node, len(nodes.nodes) - 1), f"{node.name} has its links"
+        )
         assert node.request("POST", f"/put/{node.name}/{number}").status == 200
     for node in nodes.nodes:
         for path in (f"/look/{writer.name}" for writer in nodes.nodes):
-            until(lambda node=node, path=path: node.get(path)["result"] == number, path)
+            wait_until(lambda node=node, path=path: node.get(path)["result"] == number, path)
 
 
 def is_linked(node: Node, others: int) -> bool:

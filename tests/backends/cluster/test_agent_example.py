@@ -13,9 +13,10 @@ from threading import Event, Thread
 import pytest
 from playwright.sync_api import expect
 
-from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
-from tests.support.browser import NEEDED, opened_browser
+from tests.backends.cluster.processes import MANIFEST, Cluster, build
+from tests.support.browser import needs_browser, opened_browser
 from tests.support.paths import ROOT
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -105,14 +106,14 @@ def test_a_run_continues_after_a_crash_and_repeats_no_finished_step(node, provid
 
     assert node.request("POST", f"/approve/{run}", {"call": "call_0"}).status == 409
     assert node.request("POST", f"/approve/{run}", {"call": "call_1"}).status == 200
-    until(lambda: node.get(f"/runs/{run}")["state"] == "answered", "the run ends")
+    wait_until(lambda: node.get(f"/runs/{run}")["state"] == "answered", "the run ends")
     assert provider.requests[4:] == ["refund", 5]
     messages = node.get(f"/runs/{run}")["messages"]
     assert messages[3]["tool_calls"][0]["function"]["arguments"] == '{"order": "A17"}'
     assert messages[-1]["content"] == "This is the outcome: Refunded 24 €."
 
 
-@NEEDED
+@needs_browser
 def test_the_page_streams_stops_and_escapes_html(node, provider):
     prompt = "<img src=x onerror=alert(1)> & <b>A17</b>"
     with opened_browser() as browser:

@@ -21,7 +21,8 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
 OPENING = 100
@@ -335,15 +336,17 @@ def test_shards_of_other_nodes_are_in_the_backup(tmp_path: Path) -> None:
         for number, name in enumerate(names):
             body = {"key": name, "value": number}
             assert nodes[number % 2].request("POST", "/put", body).status == 200
-        until(lambda: nodes[0].get("/all") == names, "n1 knows what it is to remove")
+        wait_until(lambda: nodes[0].get("/all") == names, "n1 knows what it is to remove")
         assert nodes[0].request("POST", "/remove", {"key": names.pop()}).status == 200
         for node in nodes:
-            until(lambda node=node: node.get("/all") == names, f"{node.name} has all keys")
+            wait_until(lambda node=node: node.get("/all") == names, f"{node.name} has all keys")
         assert run_command(["backup", nodes[1].bus, "-o", str(file)]) == 0
 
         nodes[0].kill()
         again = tmp_path / "again"
-        until(lambda: run_command(["backup", nodes[1].bus, "-o", str(again)]) == 1, "a refusal")
+        wait_until(
+            lambda: run_command(["backup", nodes[1].bus, "-o", str(again)]) == 1, "a refusal"
+        )
         assert sorted(path.name for path in tmp_path.glob("again*")) == []
 
     with Cluster(package, tmp_path / "new") as cluster:
@@ -390,20 +393,20 @@ def test_a_backup_under_load_restores_to_smaller_clusters(package: Path, tmp_pat
     file = tmp_path / "backup"
     with Cluster(package, tmp_path / "old") as cluster:
         nodes = list(cluster.of(3))
-        until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
+        wait_until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
         for number in range(ACCOUNTS):
             body = {"name": f"a{number}", "amount": OPENING}
             assert nodes[number % 3].request("POST", "/open", body).status == 200
         taken = [nodes[n % 3].get("/take_id")["result"] for n in range(12)]
         assert len(set(taken)) == 12
         with Movers(nodes) as movers:
-            until(lambda: movers.moved > 50, "some transfers")
+            wait_until(lambda: movers.moved > 50, "some transfers")
             assert run_command(["backup", nodes[1].bus, "-o", str(file)]) == 0
             assert file.stat().st_mode & 0o777 == 0o600
             seen = movers.moved
-            until(lambda: movers.moved > seen + 20, "more transfers")
+            wait_until(lambda: movers.moved > seen + 20, "more transfers")
         assert nodes[2].get("/total") == {"result": ACCOUNTS * OPENING}
-        until(lambda: nodes[1].get("/noted") == {"result": movers.moved}, "all is noted")
+        wait_until(lambda: nodes[1].get("/noted") == {"result": movers.moved}, "all is noted")
 
     lines = [json.loads(line) for line in file.read_bytes().splitlines()]
     header, rows = lines[0], lines[1:-1]
@@ -427,7 +430,7 @@ def test_a_backup_under_load_restores_to_smaller_clusters(package: Path, tmp_pat
         assert new not in known
 
         second = cluster.grow()
-        until(lambda: second.get("/noted") == {"result": noted}, "the copy is complete")
+        wait_until(lambda: second.get("/noted") == {"result": noted}, "the copy is complete")
         assert second.get("/all") == first.get("/all")
         assert second.get("/take_id")["result"] not in [*taken, new]
         body = {"from": "a0", "to": "a1", "amount": 5}

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -52,10 +53,10 @@ def test_bytes_are_replicated_and_durable(tmp_path: Path) -> None:
             )
 
         for node in nodes:
-            until(lambda node=node: has_all(node), f"{node.name} has all pictures")
+            wait_until(lambda node=node: has_all(node), f"{node.name} has all pictures")
         nodes[1].kill()
         nodes[1].start()
         nodes[1].wait_ready()
-        until(lambda: has_all(nodes[1]), "they are there after a restart")
+        wait_until(lambda: has_all(nodes[1]), "they are there after a restart")
         late = cluster.grow()
-        until(lambda: has_all(late), "who joins later gets them, too")
+        wait_until(lambda: has_all(late), "who joins later gets them, too")

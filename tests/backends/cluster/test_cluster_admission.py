@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from somart.core.protocols.wire.cluster_options import TlsFiles
-from tests.backends.cluster.processes import Cluster, until
+from tests.backends.cluster.processes import Cluster
 from tests.backends.cluster_unit.authority import Authority
 from tests.support import forked
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -35,8 +36,8 @@ def test_a_peer_with_a_wrong_secret_has_no_access(cluster: MakeCluster, tmp_path
     stranger = nodes.add(name="stranger")
     wrong = secret(tmp_path, "wrong")
     stranger.start("--join", one.bus, "--cluster-secret-file", wrong)
-    until(lambda: "cannot link with" in stranger.log, "it is refused")
-    until(lambda: one.log.count("bus: rejected 127.0.0.1") >= 1, "and that is told")
+    wait_until(lambda: "cannot link with" in stranger.log, "it is refused")
+    wait_until(lambda: one.log.count("bus: rejected 127.0.0.1") >= 1, "and that is told")
     ready = stranger.request("GET", "/__soma/ready")
     assert ready.status == 503
     assert ready.body["reason"] == f"joining: {one.bus} uses a different cluster secret"
@@ -65,7 +66,7 @@ def test_a_peer_with_an_untrusted_certificate_has_no_access(
     two = nodes.grow(*options(ours.node("n2")))
     nodes.settle()
     one.request("POST", "/put/a/1")
-    until(lambda: two.get("/look/a")["result"] == 1, "n2 hears of it")
+    wait_until(lambda: two.get("/look/a")["result"] == 1, "n2 hears of it")
 
     foreign = theirs.node("stranger")
     forged = replace(foreign, authority=ours.file)  # it believes us, but we did not sign it
@@ -73,8 +74,8 @@ def test_a_peer_with_an_untrusted_certificate_has_no_access(
         told = one.log.count("bus: rejected 127.0.0.1: TLS handshake failed")
         stranger = nodes.add(name=f"stranger-{told}")
         stranger.start("--join", one.bus, *options(files))
-        until(lambda node=stranger: "cannot link with" in node.log, "it is refused")
-        until(
+        wait_until(lambda node=stranger: "cannot link with" in node.log, "it is refused")
+        wait_until(
             lambda n=told: one.log.count("bus: rejected 127.0.0.1: TLS handshake failed") > n,
             "that is told",
         )

@@ -15,9 +15,10 @@ from typing import Any
 import pytest
 
 from tests.backends.cluster.machines import Network, run
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
 from tests.support import forked
 from tests.support.soak_cases import ci_keeps
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -40,14 +41,14 @@ def test_a_full_disk_loses_no_acknowledged_write(cluster: MakeCluster, disk: Mak
     assert len(acknowledged) < 60
     assert two.request("GET", "/__soma/health").status == 200
     assert one.request("POST", "/put/meanwhile/1").status == 200
-    until(lambda: set(one.get("/filled")) >= set(acknowledged), "n1 has all of them")
+    wait_until(lambda: set(one.get("/filled")) >= set(acknowledged), "n1 has all of them")
     refused = {str(n) for n in range(60)} - set(acknowledged)
     assert not refused & set(one.get("/filled")), "n1 has what n2 said it did not keep"
 
     run("mount", "-o", "remount,size=64m", str(two.data))
-    until(lambda: fill(two, "after") == 200, "n2 writes again")
-    until(lambda: two.get("/look/meanwhile")["result"] == 1, "n2 has caught up")
-    until(lambda: "after" in one.get("/filled"), "n1 hears from n2 again")
+    wait_until(lambda: fill(two, "after") == 200, "n2 writes again")
+    wait_until(lambda: two.get("/look/meanwhile")["result"] == 1, "n2 has caught up")
+    wait_until(lambda: "after" in one.get("/filled"), "n1 hears from n2 again")
     two.kill()
 
 
@@ -101,22 +102,22 @@ def test_partition_and_heal_of_eventual_memory(
     one, two, three = spread(nodes, network, tmp_path)
     secret = tmp_path / "secret"
     one.request("POST", "/hit/page")
-    until(lambda: three.get("/hits_of/page")["result"] == 1, "n3 has the hit")
+    wait_until(lambda: three.get("/hits_of/page")["result"] == 1, "n3 has the hit")
     network.cut(one, three)
     network.cut(two, three)
-    until(lambda: members(one, secret)["n3"] == "dead", "n3 is dead to n1")
-    until(lambda: members(three, secret)["n1"] == "dead", "n1 is dead to n3")
+    wait_until(lambda: members(one, secret)["n3"] == "dead", "n3 is dead to n1")
+    wait_until(lambda: members(three, secret)["n1"] == "dead", "n1 is dead to n3")
     for node in (one, two, three):  # both sides go on
         assert node.request("POST", "/hit/page").status == 200
         assert node.request("POST", f"/put/{node.name}/1").status == 200
-    until(lambda: one.get("/hits_of/page")["result"] == 3, "n1 has what n2 wrote")
+    wait_until(lambda: one.get("/hits_of/page")["result"] == 3, "n1 has what n2 wrote")
     assert three.get("/hits_of/page")["result"] == 2
     network.cut(one, three, healed=True)
     network.cut(two, three, healed=True)
     for node in (one, two, three):
-        until(lambda node=node: node.get("/hits_of/page")["result"] == 4, f"{node.name} has 4")
+        wait_until(lambda node=node: node.get("/hits_of/page")["result"] == 4, f"{node.name} has 4")
         for key in ("n1", "n2", "n3"):
-            until(lambda n=node, k=key: n.get(f"/look/{k}")["result"] == 1, "all notes")
+            wait_until(lambda n=node, k=key: n.get(f"/look/{k}")["result"] == 1, "all notes")
 
 
 def test_partition_and_heal_of_strong_memory(
@@ -124,23 +125,23 @@ def test_partition_and_heal_of_strong_memory(
 ) -> None:
     nodes = cluster("strong")
     one, two, three = spread(nodes, network, tmp_path)
-    until(lambda: voters(one, tmp_path / "secret") == ["n1", "n2", "n3"], "the three vote")
-    until(lambda: three.request("POST", "/hit/page").status == 200, "n3 reaches the leader")
+    wait_until(lambda: voters(one, tmp_path / "secret") == ["n1", "n2", "n3"], "the three vote")
+    wait_until(lambda: three.request("POST", "/hit/page").status == 200, "n3 reaches the leader")
     network.cut(one, three)
     network.cut(two, three)
-    until(lambda: three.request("POST", "/hit/page").status == 503, "n3 refuses")
+    wait_until(lambda: three.request("POST", "/hit/page").status == 503, "n3 refuses")
     refused = three.request("POST", "/hit/page")
     assert refused.body["definite"] is True
     assert three.request("GET", "/hits_of/page").status == 503
     ready = three.request("GET", "/__soma/ready")
     assert (ready.status, ready.body) == (503, {"status": "not ready"})  # this client is remote
-    until(lambda: "no leader is known" in three.log, "n3 logs the reason")
+    wait_until(lambda: "no leader is known" in three.log, "n3 logs the reason")
     counted = two.get("/hits_of/page")["result"]
     assert one.request("POST", "/hit/page").status == 200
     assert two.get("/hits_of/page")["result"] == counted + 1
     network.cut(one, three, healed=True)
     network.cut(two, three, healed=True)
-    until(lambda: three.request("GET", "/hits_of/page").status == 200, "n3 is back")
+    wait_until(lambda: three.request("GET", "/hits_of/page").status == 200, "n3 is back")
     assert three.get("/hits_of/page")["result"] == counted + 1
 
 
@@ -209,7 +210,9 @@ def test_a_rolling_restart_under_load_loses_no_response(
 ) -> None:
     nodes = cluster(consistency)
     nodes.of(5)
-    until(lambda: all(n.request("POST", "/hit/warm").status == 200 for n in nodes.nodes), "warm")
+    wait_until(
+        lambda: all(n.request("POST", "/hit/warm").status == 200 for n in nodes.nodes), "warm"
+    )
     with Load(nodes) as load:
         for node in list(nodes.nodes):
             before = sum(load.done.values())
@@ -217,11 +220,11 @@ def test_a_rolling_restart_under_load_loses_no_response(
             node.start()
             node.wait_ready()
             nodes.settle()
-            until(lambda before=before: sum(load.done.values()) > before + 5, "clients go on")
+            wait_until(lambda before=before: sum(load.done.values()) > before + 5, "clients go on")
     assert load.failures == []
     for node in nodes.nodes:
         for key, count in load.done.items():
-            until(
+            wait_until(
                 lambda n=node, k=key, c=count: n.get(f"/hits_of/{k}")["result"] == c,
                 f"{node.name} counts {count} for {key}",
             )

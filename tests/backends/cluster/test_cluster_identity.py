@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.backends.cluster.processes import Answer, Cluster, Node, build
 from tests.support import forked
 from tests.support.soak_cases import ci_keeps
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -48,8 +49,8 @@ def test_an_address_can_be_reused_by_another_cluster(
     names = [node.status()["cluster"] for node in (one, other)]
     assert names[0] != names[1] == new.status()["cluster"]
     said = f"'n1' belongs to the cluster {names[0]}, 'o2' to {names[1]}"
-    until(lambda: said in one.log, "the member says who is there")
-    until(lambda: said in new.log, "and the stranger who has dialled")
+    wait_until(lambda: said in one.log, "the member says who is there")
+    wait_until(lambda: said in new.log, "and the stranger who has dialled")
     assert one.observe_change().keys() == {"n1", "n2"}
     assert new.observe_change() == other.observe_change() == {"o1": "alive", "o2": "alive"}
     assert (look(new, "who"), look(other, "who")) == (2, 2)
@@ -69,8 +70,8 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
     misfit.package = package("strong")
     misfit.start("--join", one.bus)
     lost.start("--join", "127.0.0.1:9")  # nobody listens there
-    until(lambda: "incompatible program" in misfit.log, "it is told why")
-    until(lambda: "cannot link with" in lost.log, "it has tried")
+    wait_until(lambda: "incompatible program" in misfit.log, "it is told why")
+    wait_until(lambda: "cannot link with" in lost.log, "it has tried")
     for node, reason in (
         (misfit, f"{one.bus} rejected this node: "),
         (lost, "no member has responded"),
@@ -81,7 +82,7 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
         called = node.as_operator("POST", "/put/a/1")
         assert (called.status, called.body["definite"]) == (503, True)
         assert reason in called.body["error"]
-        until(lambda node=node: "not ready: joining: " in node.log, "its log says so, too")
+        wait_until(lambda node=node: "not ready: joining: " in node.log, "its log says so, too")
         assert node.stop() == 0
     lost.start()  # it thinks better of it, and founds a cluster
     lost.wait_ready()
@@ -116,7 +117,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     nodes = cluster(consistency)
     one, two, _ = nodes.of(3)
     if consistency == "strong":
-        until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
+        wait_until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
     assert two.request("POST", "/put/a/1").status == 200
     ids = [node.get("/number")["result"] for node in nodes.nodes for _ in range(3)]
     one.kill()
@@ -129,10 +130,10 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
             early.append(one.request("GET", "/number"))
         return bool(early)
 
-    until(answers, "it answers a client who waits for it from the beginning")
+    wait_until(answers, "it answers a client who waits for it from the beginning")
     ids += [answer.body["result"] for answer in early if answer.status == 200]
-    until(lambda: "lists this node as a member" in one.log, "it is missed")
-    until(lambda: one.ready() and look(one, "a") == 1, "it has its data again")
+    wait_until(lambda: "lists this node as a member" in one.log, "it is missed")
+    wait_until(lambda: one.ready() and look(one, "a") == 1, "it has its data again")
     nodes.settle()
     assert one.status()["cluster"] == two.status()["cluster"]
     ids += [node.get("/number")["result"] for node in nodes.nodes for _ in range(3)]
@@ -145,7 +146,7 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     """No peer was up to recognize it when it restarted, and strong memory cannot be merged."""
     nodes = cluster("strong")
     one, two, three = nodes.of(3)
-    until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
+    wait_until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
     assert two.request("POST", "/put/a/1").status == 200
     for node in (one, two, three):
         node.kill()
@@ -156,17 +157,17 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     two.start()
     three.start()
     said = "has lost its data and started a new cluster: rejoin with --join "
-    until(lambda: said in one.log and said in two.log + three.log, "both sides say what helps")
-    until(lambda: not one.ready(), "clients had better ask the others")
+    wait_until(lambda: said in one.log and said in two.log + three.log, "both sides say what helps")
+    wait_until(lambda: not one.ready(), "clients had better ask the others")
     assert "which has lost its data" in one.request("GET", "/__soma/ready").body["reason"]
     for request in (("POST", "/put/a/3"), ("GET", "/look/a")):
         refused = one.as_operator(*request)  # what it took now would be lost
         assert (refused.status, refused.body["definite"]) == (503, True)
         assert "which has lost its data" in refused.body["error"]
-    until(lambda: two.ready() and look(two, "a") == 1, "the two are a majority")
+    wait_until(lambda: two.ready() and look(two, "a") == 1, "the two are a majority")
     assert one.stop() == 0
     one.start("--join", two.bus, "--discard-local")
-    until(lambda: one.ready() and look(one, "a") == 1, "it has the data of its cluster")
+    wait_until(lambda: one.ready() and look(one, "a") == 1, "it has the data of its cluster")
 
 
 @pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))
@@ -186,11 +187,13 @@ def test_a_restored_cluster_rejects_nodes_of_the_old_one(
     new.wait_ready()
     assert look(new, "a") == 1
     old.start("--join", new.bus)
-    until(lambda: "'new' to new-" in old.log, "it is told why")
+    wait_until(lambda: "'new' to new-" in old.log, "it is told why")
     assert new.observe_change() == {"new": "alive"}
     if consistency == "strong":  # alone it is no use, and tells what to do
         helps = "to join that cluster, start with an empty data directory"
-        until(lambda: helps in old.request("GET", "/__soma/ready").body["reason"], "it says so")
+        wait_until(
+            lambda: helps in old.request("GET", "/__soma/ready").body["reason"], "it says so"
+        )
 
 
 def test_a_node_with_a_new_id_replaces_its_predecessor(cluster: MakeCluster) -> None:
@@ -202,7 +205,7 @@ def test_a_node_with_a_new_id_replaces_its_predecessor(cluster: MakeCluster) -> 
     new = nodes.add(name="new", port=old.port)
     new.start("--join", one.bus)
     new.wait_ready()
-    until(
+    wait_until(
         lambda: one.observe_change().keys() == {"n1", "n2", "new"},
         "the old one is no member any more",
     )
@@ -222,16 +225,16 @@ def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
     with Cluster(build(source, tmp_path / "build", long_timeouts), tmp_path) as nodes:
         one, two = nodes.of(2)
         assert two.request("POST", "/put/a/1").status == 200
-        until(lambda: look(one, "a") == 1, "n1 hears of it")
+        wait_until(lambda: look(one, "a") == 1, "n1 hears of it")
         two.kill()
         copy = nodes.add(name="copy")
         shutil.copytree(two.data, copy.data)
         two.start()
         two.wait_ready()
-        until(lambda: one.status()["members"][1]["linked"], "n2 is back")
+        wait_until(lambda: one.status()["members"][1]["linked"], "n2 is back")
         copy.name = two.name
         copy.start()
-        until(lambda: "is in use by another process" in copy.log, "it is told why")
+        wait_until(lambda: "is in use by another process" in copy.log, "it is told why")
         called = copy.request("POST", "/put/a/2")
         assert (called.status, called.body["definite"]) == (503, True)
         ready = copy.request("GET", "/__soma/ready")

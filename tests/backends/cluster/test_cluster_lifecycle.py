@@ -11,8 +11,9 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
 from tests.support import forked
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -38,11 +39,11 @@ def test_two_nodes_share_writes_and_membership(cluster: MakeCluster) -> None:
     one.request("POST", "/put/a/1")
     two.request("POST", "/put/b/2")
     for node in (one, two):
-        until(lambda node=node: (look(node, "a"), look(node, "b")) == (1, 2), "both writes")
+        wait_until(lambda node=node: (look(node, "a"), look(node, "b")) == (1, 2), "both writes")
     status = two.status()
     assert (status["node"], status["leader"], status["term"]) == ("n2", "n1", None)
     assert {"id", "address", "status"} <= status["members"][0].keys()
-    until(lambda: two.status()["phase"] == "distributed", "compared with all")
+    wait_until(lambda: two.status()["phase"] == "distributed", "compared with all")
     assert re.search(r"cluster: node 'n2' \(2 nodes, leader: no\)", two.log)
     assert re.search(r"cluster: node 'n1' \(2 nodes, leader: yes\)", one.log)
     state = one.request("GET", "/__soma/state").body
@@ -59,7 +60,7 @@ def test_two_nodes_share_writes_and_membership(cluster: MakeCluster) -> None:
     assert refused.returncode == 1
     assert "'n2' is alive" in refused.stderr
     assert two.stop() == 0
-    until(lambda: one.observe_change()["n2"] == "left", "n2 has left")
+    wait_until(lambda: one.observe_change()["n2"] == "left", "n2 has left")
     assert somac("cluster", "remove", one.bus, "n2").returncode == 0
     assert one.observe_change() == {"n1": "alive"}
 
@@ -70,7 +71,7 @@ def test_a_killed_node_rejoins_with_or_without_its_data(cluster: MakeCluster) ->
     for node in (one, two, three):
         assert node.request("POST", "/hit/page").status == 200
         node.request("POST", f"/put/{node.name}/1")
-    until(lambda: hits(two, "page") == 3, "all hits are at n2")
+    wait_until(lambda: hits(two, "page") == 3, "all hits are at n2")
     ids = {node.get("/number")["result"] for node in (one, two, three) for _ in range(3)}
     for wiped in (False, True):
         two.kill()
@@ -79,15 +80,15 @@ def test_a_killed_node_rejoins_with_or_without_its_data(cluster: MakeCluster) ->
         one.request("POST", "/hit/page")
         three.request("POST", "/drop/n1")
         three.request("POST", f"/put/wiped-{wiped}/1")
-        until(lambda: one.observe_change()["n2"] == "dead", "n2 is dead")
+        wait_until(lambda: one.observe_change()["n2"] == "dead", "n2 is dead")
         two.start("--join", one.bus) if wiped else two.start()
         two.wait_ready()
         expected = 4 + wiped
-        until(lambda expected=expected: hits(two, "page") == expected, "n2 counts all hits")
-        until(lambda: look(two, "n1") == "nothing", "n2 forgot what was deleted")
+        wait_until(lambda expected=expected: hits(two, "page") == expected, "n2 counts all hits")
+        wait_until(lambda: look(two, "n1") == "nothing", "n2 forgot what was deleted")
         assert look(two, f"wiped-{wiped}") == 1
         assert two.request("POST", "/put/n2/2").status == 200
-        until(lambda: look(one, "n2") == 2, "n2 is heard again")
+        wait_until(lambda: look(one, "n2") == 2, "n2 is heard again")
         ids |= {two.get("/number")["result"]}
         nodes.settle()
     assert len(ids) == 11
@@ -98,7 +99,7 @@ def test_a_suspended_node_is_declared_dead_and_recovers(cluster: MakeCluster) ->
     one, two, three = nodes.of(3)
     two.signal(signal.SIGSTOP)  # its links stay open: only silence tells
     one.request("POST", "/hit/page")
-    until(
+    wait_until(
         lambda: one.observe_change()["n2"] == three.observe_change()["n2"] == "dead", "n2 is dead"
     )
     three.request("POST", "/hit/page")
@@ -106,7 +107,7 @@ def test_a_suspended_node_is_declared_dead_and_recovers(cluster: MakeCluster) ->
     two.signal(signal.SIGCONT)
     two.request("POST", "/hit/page")
     for node in nodes.nodes:
-        until(lambda node=node: hits(node, "page") == 3, f"{node.name} counts three")
+        wait_until(lambda node=node: hits(node, "page") == 3, f"{node.name} counts three")
     nodes.settle()
 
 
@@ -161,9 +162,9 @@ def test_existing_data_is_merged_or_archived_only_on_request(cluster: MakeCluste
 
         guest.start("--join", one.bus, order)
         guest.wait_ready()
-        until(lambda guest=guest: look(guest, "ours") == 1, "it sees the cluster")
+        wait_until(lambda guest=guest: look(guest, "ours") == 1, "it sees the cluster")
         expected = 7 if order == "--merge" else "nothing"
-        until(lambda n=name, e=expected: look(one, n) == e, f"n1 sees {expected}")
+        wait_until(lambda n=name, e=expected: look(one, n) == e, f"n1 sees {expected}")
         numbers = [node.get("/number")["result"] for node in (one, guest) for _ in range(3)]
         assert len(set(numbers)) == len(numbers)
     assert any((nodes.nodes[-1].data / "set-aside-1").iterdir())
@@ -173,7 +174,7 @@ def test_a_node_that_cannot_join_logs_why_and_can_be_stopped(cluster: MakeCluste
     nodes = cluster("eventual")
     lonely = nodes.add()
     lonely.start("--join", "127.0.0.1:9")  # nobody listens there
-    until(lambda: "cannot link with 127.0.0.1:9" in lonely.log, "it has tried")
+    wait_until(lambda: "cannot link with 127.0.0.1:9" in lonely.log, "it has tried")
     ready = lonely.request("GET", "/__soma/ready")
     assert (ready.status, ready.body["reason"]) == (503, "joining: no member has responded yet")
     assert lonely.stop() == 0
@@ -187,7 +188,7 @@ def test_a_node_leaves_permanently(cluster: MakeCluster) -> None:
     assert told.returncode == 0, told.stderr
     assert two.process is not None
     assert two.process.wait(timeout=60) == 0
-    until(lambda: one.observe_change().keys() == {"n1", "n3"}, "n2 is no member any more")
+    wait_until(lambda: one.observe_change().keys() == {"n1", "n3"}, "n2 is no member any more")
     assert look(one, "last") == 9
     two.start("--join", one.bus)  # and may come again
     two.wait_ready()

@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
 from tests.support import forked
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +30,7 @@ def voters(node: Node) -> list[str]:
 
 def three(cluster: MakeCluster) -> list[Node]:
     nodes = list(cluster("strong").of(3))
-    until(lambda: voters(nodes[0]) == ["n1", "n2", "n3"], "all vote")
+    wait_until(lambda: voters(nodes[0]) == ["n1", "n2", "n3"], "all vote")
     assert nodes[0].request("POST", "/put/a/1").status == 200
     return nodes
 
@@ -64,10 +65,10 @@ def test_a_cluster_shrinks_from_three_nodes_to_one(cluster: MakeCluster) -> None
 
 def test_the_last_two_nodes_cannot_both_leave(cluster: MakeCluster) -> None:
     nodes = list(cluster("strong").of(2))
-    until(lambda: voters(nodes[0]) == ["n1", "n2"], "both vote")
+    wait_until(lambda: voters(nodes[0]) == ["n1", "n2"], "both vote")
     with ThreadPoolExecutor(2) as pool:
         told = list(pool.map(leave, nodes))
     assert sorted(one.returncode for one in told) == [0, 1], told
     stays = nodes[[one.returncode for one in told].index(1)]
-    until(lambda: stays.request("POST", "/put/a/5").status == 200, "it goes on")
+    wait_until(lambda: stays.request("POST", "/put/a/5").status == 200, "it goes on")
     assert voters(stays) == [stays.name]

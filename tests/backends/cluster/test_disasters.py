@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, until
+from tests.backends.cluster.processes import Cluster, Node
 from tests.support import forked
 from tests.support.paths import ROOT
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -53,7 +54,9 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     one, two, lost = three(nodes)
     for key in range(5):
         assert one.request("POST", f"/put/k{key}/{key}").status == 200
-    until(lambda: one.status()["consensus"]["applied"] == two.status()["consensus"]["applied"], "")
+    wait_until(
+        lambda: one.status()["consensus"]["applied"] == two.status()["consensus"]["applied"], ""
+    )
     status, asking, doing = commands("recover")
     place = {"n1_8080": one.bus}
     early = somac(doing, **place)
@@ -61,8 +64,10 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     before = one.status()["cluster"]
     two.kill()
     lost.kill()
-    until(lambda: one.status()["consensus"]["present"] == 1, "n1 misses them")
-    until(lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead")
+    wait_until(lambda: one.status()["consensus"]["present"] == 1, "n1 misses them")
+    wait_until(
+        lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead"
+    )
     shown = somac(status, **place).stdout.splitlines()[0]
     assert shown == "1 of 3: rejecting writes, no quorum"
     saved = somac(f"soma backup {one.bus} -o {one.data.parent / 'outage.json'}")
@@ -76,7 +81,7 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
 
     done = somac(doing, **place)
     assert done.returncode == 0, done.stderr
-    until(lambda: "starting a new cluster with" in one.log, "n1 says so")
+    wait_until(lambda: "starting a new cluster with" in one.log, "n1 says so")
     one.wait_ready()
     assert one.status()["cluster"] != before
     assert one.request("POST", "/put/new/1").status == 200
@@ -108,21 +113,23 @@ def test_a_node_without_a_majority_names_the_members_and_the_remedies(cluster: M
         return False
 
     assert second.stop() == 0
-    until(is_reported, "n1 misses n2")
-    until(lambda: hint in first.log, "n1 logs it")
+    wait_until(is_reported, "n1 misses n2")
+    wait_until(lambda: hint in first.log, "n1 logs it")
     assert first.stop() == 0
     first.start()
-    until(is_reported, "n1 misses n2 after a restart")
+    wait_until(is_reported, "n1 misses n2 after a restart")
     assert "--join" not in first.log
     second.start()
     first.wait_ready()
     nodes.all_vote()
 
     second.kill()
-    until(lambda: first.observe_change()["n2"] != "alive" and is_reported(), "n1 misses n2 again")
+    wait_until(
+        lambda: first.observe_change()["n2"] != "alive" and is_reported(), "n1 misses n2 again"
+    )
     assert "repeat the command with --lost n2" in somac(command).stderr
     assert somac(f"{command} --lost n2").returncode == 0
-    until(lambda: "starting a new cluster with" in first.log, "n1 restarts")
+    wait_until(lambda: "starting a new cluster with" in first.log, "n1 restarts")
     first.wait_ready()
 
 

@@ -4,7 +4,8 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.people_program import ERASED, KEPT, files_with, join, people, post
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +33,7 @@ def test_a_purge_erases_deleted_data_from_all_files(scale, count, tmp_path):
         join(node, ERASED)
         join(node, KEPT)
         assert post(node, "fill", n=3000).status == 200
-        until(
+        wait_until(
             lambda: post(node, "by_mail", mail="").status == 200
             and any(b"soma_index_" in one.read_bytes() for one in node.data.glob("soma.db*")),
             "the node has caught up, and the index is on disk",
@@ -41,8 +42,10 @@ def test_a_purge_erases_deleted_data_from_all_files(scale, count, tmp_path):
         code = f'users.delete("{ERASED}")  follows.delete(("{ERASED}", 7))  forget("{ERASED}")'
         assert run_command(["eval", node.bus, "--write", code]) == 0
         for one in nodes:
-            until(lambda one=one: not one.get(f"/__soma/entity/{ERASED}")["found"], "it is gone")
-            until(lambda one=one: history(one, KEPT) == ["active"], "the history begins anew")
+            wait_until(
+                lambda one=one: not one.get(f"/__soma/entity/{ERASED}")["found"], "it is gone"
+            )
+            wait_until(lambda one=one: history(one, KEPT) == ["active"], "the history begins anew")
         assert files_with(ERASED, *folders)
 
         assert run_command(["purge", node.bus]) == 0
@@ -85,6 +88,6 @@ def test_a_purge_fails_while_a_member_is_down(tmp_path, capsys):
     with Cluster(build(PLAIN, tmp_path / "app"), tmp_path) as cluster:
         first, _, last = cluster.of(3)
         last.kill()
-        until(lambda: first.observe_change()[last.name] != "alive", "the loss is noticed")
+        wait_until(lambda: first.observe_change()[last.name] != "alive", "the loss is noticed")
         assert run_command(["purge", first.bus]) == 1
         assert f"node '{last.name}' is" in capsys.readouterr().err

@@ -23,7 +23,8 @@ from somart.core.http.servers.application import SiteOptions
 from somart.core.model.slot_properties import SlotRules
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
-from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.waiting import wait_until
 
 BANK = """
 cell Bank {
@@ -198,7 +199,7 @@ def leader_of(nodes: list[Node]) -> Node:
         found[:] = {str(node.status()["leader"]) for node in nodes}
         return len(found) == 1 and any(node.name == found[0] for node in nodes)
 
-    until(led, "one leader")
+    wait_until(led, "one leader")
     return next(node for node in nodes if node.name == found[0])
 
 
@@ -213,7 +214,7 @@ def retried(node: Node, key: str, amount: int = 5) -> Answer:
             return False
         return answers[-1].status == 200
 
-    until(answered, f"{node.name} answers")
+    wait_until(answered, f"{node.name} answers")
     return answers[-1]
 
 
@@ -221,7 +222,7 @@ def retried(node: Node, key: str, amount: int = 5) -> Answer:
 def test_responses_survive_failover_and_restart(package: Path, tmp_path: Path) -> None:
     with Cluster(package, tmp_path) as cluster:
         nodes = list(cluster.of(3))
-        until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
+        wait_until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
         leader = leader_of(nodes)
         assert retried(leader, "first").body == {"balance": 5}
 
@@ -251,7 +252,7 @@ def test_errors_in_a_minority_partition_report_whether_they_are_definite(
     """Two of three nodes die: what was on its way may have happened, what comes later has not."""
     with Cluster(package, tmp_path) as cluster:
         nodes = list(cluster.of(3))
-        until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
+        wait_until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
         leader = leader_of(nodes)
         others = [node for node in nodes if node is not leader]
         assert retried(leader, "before").body == {"balance": 5}

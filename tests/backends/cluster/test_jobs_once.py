@@ -8,8 +8,9 @@ from threading import Barrier
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
 from tests.support.paths import ROOT
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +38,7 @@ def test_workers_of_two_nodes_share_the_jobs(tmp_path: Path) -> None:
         for name in names:
             assert nodes[0].request("POST", "/submit", {"id": name}).status == 200
         for node in nodes:
-            until(lambda node=node: node.get("/stats")["jobs"] == JOBS, "all jobs are seen")
+            wait_until(lambda node=node: node.get("/stats")["jobs"] == JOBS, "all jobs are seen")
         together = Barrier(len(nodes))
         with ThreadPoolExecutor(len(nodes)) as pool:
             given = list(pool.map(worker, nodes, [together] * len(nodes)))

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from somart.core.base.limits import SMALLER_STEPS, STRONG_ROWS
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +36,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Node]]:
     package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n')
     with Cluster(package, tmp_path) as cluster:
         found = list(cluster.of(3))
-        until(lambda: len(found[0].status()["consensus"]["voters"]) == 3, "all vote")
+        wait_until(lambda: len(found[0].status()["consensus"]["voters"]) == 3, "all vote")
         yield found
 
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -40,12 +41,12 @@ def test_a_timer_that_waits_for_the_clock_warns_once(package: Path, tmp_path: Pa
         node = cluster.add(environment={"PYTHONPATH": str(tmp_path)})
         node.start()
         node.wait_ready()
-        until(lambda: node.get("/ticks")["result"], "the timer runs")
+        wait_until(lambda: node.get("/ticks")["result"], "the timer runs")
         assert node.stop() == 0
         assert "the clock was set back" not in node.log
         node.environment = {}
         node.start()
-        until(lambda: "the clock was set back" in node.log, "the node warns")
+        wait_until(lambda: "the clock was set back" in node.log, "the node warns")
         assert node.stop() == 0
         assert node.log.count("warning: [scheduler] every 1000ms [Clock] pauses for 5") == 1
 
@@ -59,9 +60,9 @@ def test_a_node_without_free_descriptors_warns_and_recovers(package: Path, tmp_p
         with ExitStack() as clients:
             for _ in range(80):
                 clients.enter_context(socket.create_connection((node.address, node.port)))
-            until(lambda: warning in node.log, "the HTTP server warns")
+            wait_until(lambda: warning in node.log, "the HTTP server warns")
             clients.enter_context(socket.create_connection((node.address, node.port + 2)))
-            until(lambda: node.log.count(warning) > 1, "the bus warns")
+            wait_until(lambda: node.log.count(warning) > 1, "the bus warns")
         node.wait_ready()
         assert node.stop() == 0
         assert node.log.count(warning) == 2

@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 
 from tests.backends.cluster.machines import full
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -61,12 +62,12 @@ def damaged(cluster: Cluster) -> Node:
 def test_a_node_with_damaged_data_is_not_ready_and_serves_the_rest(tmp_path: Path) -> None:
     with Cluster(build(ALONE, tmp_path / "built"), tmp_path) as cluster:
         node = damaged(cluster)
-        until(lambda: "is damaged" in node.log, "a line about the damage")
+        wait_until(lambda: "is damaged" in node.log, "a line about the damage")
         reason = {"status": "not ready", "reason": "damaged data: Notes.texts"}
-        until(lambda: node.request("GET", "/__soma/ready").body == reason, "the reason")
+        wait_until(lambda: node.request("GET", "/__soma/ready").body == reason, "the reason")
         assert node.request("GET", "/__soma/ready").status == 503
         assert node.request("GET", "/text/1").status == 500
-        until(lambda: "the stored data of 'Notes.texts' are damaged" in node.log, "the cause")
+        wait_until(lambda: "the stored data of 'Notes.texts' are damaged" in node.log, "the cause")
         assert node.request("POST", "/count/all").body == {"result": 2}
         assert node.stop() == 0
 
@@ -117,7 +118,7 @@ def test_a_member_that_finds_its_disk_full_waits_for_space(
             while True:
                 file.write(b"x" * 4096)
         node.start()
-        until(lambda: "waiting for disk space: storage error" in node.log, "a word of it")
+        wait_until(lambda: "waiting for disk space: storage error" in node.log, "a word of it")
         filler.unlink()
         node.wait_ready()
         assert node.request("POST", "/count/all").body == {"result": 2}
@@ -151,7 +152,7 @@ def test_a_full_disk_is_reported_and_does_not_make_a_timer_spin(tmp_path, small_
         node.wait_ready()
         assert not is_full()
         with full(small_disk):
-            until(lambda: len(failures()) >= 8, "the timer fails")
+            wait_until(lambda: len(failures()) >= 8, "the timer fails")
             assert (failures()[7] - failures()[0]).total_seconds() > 1
             assert is_full()
-        until(lambda: not is_full(), "the node has space again")
+        wait_until(lambda: not is_full(), "the node has space again")

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
 from tests.compiler.cli.provider import provider
 from tests.support.soak_cases import ci_keeps
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +51,7 @@ def test_each_order_is_paid_after_its_node_dies(consistency: str, tmp_path: Path
                 assert nodes[number % 3].request("POST", f"/pay/{order}").status == 200
             bank.wait_asked(len(orders))
             for node in nodes:
-                until(lambda node=node: _is(node, orders[-1]) == "paying", "it has spread")
+                wait_until(lambda node=node: _is(node, orders[-1]) == "paying", "it has spread")
             victim = next(n for n in nodes if n.name == nodes[0].status()["leader"])
             victim.kill()
             bank.open.set()
@@ -58,7 +59,10 @@ def test_each_order_is_paid_after_its_node_dies(consistency: str, tmp_path: Path
             for node in left:
                 for order in orders:
                     wanted = "refused" if order.startswith("broke") else "paid"
-                    until(lambda: _is(node, order) == wanted, f"{order} is {wanted}")  # noqa: B023
+                    wait_until(
+                        lambda node=node, order=order, wanted=wanted: _is(node, order) == wanted,
+                        f"{order} is {wanted}",
+                    )
             assert Counter(bank.charged.values()) == Counter(orders[:20])
             if consistency == "strong":
                 assert {left[0].get(f"/order/{order}")["told"] for order in orders} == {1}

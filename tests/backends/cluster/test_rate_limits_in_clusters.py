@@ -4,7 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +30,7 @@ def test_the_nodes_share_a_limit(consistency, most, tmp_path):
         assert set(statuses) == {200, 429}
         assert 10 <= statuses.count(200) <= most
         late = []
-        until(
+        wait_until(
             lambda: late.append(nodes[2].request("GET", "/find/a").status) or late[-1] == 429,
             "the third node rejects",
         )
@@ -45,5 +46,7 @@ def test_a_node_without_the_limit_keeps_its_link_during_a_rolling_deploy(tmp_pat
         new = cluster.grow()
         cluster.settle()
         assert new.request("GET", "/find/a").status == new.request("POST", "/add").status == 200
-        until(lambda: old.request("GET", "/size").body == {"result": 1}, "the next write arrives")
+        wait_until(
+            lambda: old.request("GET", "/size").body == {"result": 1}, "the next write arrives"
+        )
         assert "internal error" not in old.log

@@ -13,10 +13,11 @@ from playwright.sync_api import expect
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 from somart.core.base.dashboard_token import dashboard_token
-from tests.backends.cluster.processes import Cluster, build, until
-from tests.support.browser import NEEDED, opened_browser
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.browser import needs_browser, opened_browser
+from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 
 PROGRAM = """
 cell Notes {
@@ -72,7 +73,7 @@ def test_the_dashboard_of_any_node_shows_five_kinds_of_fault(tmp_path: Path) -> 
         other.signal(signal.SIGSTOP)
         for n in range(20):
             assert one.request("POST", f"/put/k{n}/{n}").status == 200
-        until(lambda: one.observe_change()[other.name] == "dead", "it is dead")
+        wait_until(lambda: one.observe_change()[other.name] == "dead", "it is dead")
         behind = todo.filter(has_text="cannot be reached")
         expect(behind).to_contain_text(re.compile(rf"{other.name} cannot be reached; \d+ writes"))
         expect(page.locator("#verdict")).to_contain_text("the other 2 of 3 serve")

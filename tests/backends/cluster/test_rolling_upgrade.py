@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.backends.cluster.processes import Answer, Cluster, Node, build
 from tests.support.paths import TESTS
 from tests.support.postgres import needs_postgres
+from tests.support.waiting import wait_until
 
 OLD = """
 cell Bank {
@@ -134,7 +135,7 @@ def own(node: Node, name: str, owner: str) -> None:
     def done() -> bool:
         return node.request("POST", "/own", {"name": name, "owner": owner}).status == 200
 
-    until(done, f"{node.name} writes")
+    wait_until(done, f"{node.name} writes")
 
 
 @pytest.mark.slow
@@ -157,7 +158,7 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
     with Cluster(package, tmp_path) as cluster:
         nodes = start_three(cluster, database)
         with Adders(nodes) as adders:
-            until(lambda: min(adders.added) > 5, "all clients are served")
+            wait_until(lambda: min(adders.added) > 5, "all clients are served")
             for number, node in enumerate(nodes):
                 assert node.stop() == 0
                 node.package = new
@@ -165,7 +166,7 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
                 node.wait_ready()
                 own(node, f"k{number}", node.name)
                 before = list(adders.added)
-                until(
+                wait_until(
                     lambda before=before: all(
                         now > was for now, was in zip(adders.added, before, strict=True)
                     ),
@@ -178,8 +179,8 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
             owners = [node.get(f"/owner/k{n}")["result"] for n in range(3)]
             assert owners == [one.name for one in nodes]
             assert node.get("/history") == owners
-            until(lambda node=node: node.get("/remarks") == ["k0", "k1", "k2"], "remarks")
-            until(
+            wait_until(lambda node=node: node.get("/remarks") == ["k0", "k1", "k2"], "remarks")
+            wait_until(
                 lambda node=node: node.get("/noted") == {"result": sum(adders.added)},
                 "all is noted",
             )
@@ -193,7 +194,7 @@ def test_the_database_of_0_2_opens_once_its_nodes_have_stopped(
     with Cluster(released("v0.2.0", tmp_path), tmp_path) as cluster:
         nodes = start_three(cluster, database_url)
         with Adders(nodes) as adders:
-            until(lambda: min(adders.added) > 5, "all clients are served")
+            wait_until(lambda: min(adders.added) > 5, "all clients are served")
         upgraded = cluster.add(options=("--database", database_url))
         upgraded.package = new
         upgraded.start()
@@ -224,6 +225,6 @@ def test_an_incompatible_version_cannot_join(
         stranger.package = other
         stranger.start("--join", first.bus)
         said = f"{said} differs"
-        until(lambda: said in stranger.log, "the stranger says why")
-        until(lambda: said in first.log, "the member says why")
+        wait_until(lambda: said in stranger.log, "the stranger says why")
+        wait_until(lambda: said in first.log, "the member says why")
         assert list(first.observe_change()) == ["n1"]

@@ -3,7 +3,8 @@
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 OLD = """
 cell type User { bio: String }
@@ -38,7 +39,7 @@ def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
     with Cluster(old, tmp_path) as cluster:
         first, second, last = cluster.of(3)
         assert first.request("POST", "/put", {"id": "a"}).status == 200
-        until(lambda: last.get("/show/a") == ["a", "flagged"], "the row arrives")
+        wait_until(lambda: last.get("/show/a") == ["a", "flagged"], "the row arrives")
         assert last.stop() == 0
         for source in (first.bus, last.data):
             assert run_command(["migrate", str(source), str(renamed.parent / "nodes.cell")]) == 1
@@ -54,9 +55,11 @@ def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
         last.wait_ready()
         assert last.get("/show/a") == ["a", "reported"]
         assert last.request("POST", "/put", {"id": "b"}).status == 200
-        until(lambda: second.get("/show/b") == ["b", "flagged"], "an old node reads the new row")
+        wait_until(
+            lambda: second.get("/show/b") == ["b", "flagged"], "an old node reads the new row"
+        )
         assert second.request("POST", "/edit", {"id": "b", "row": {}}).status == 200
-        until(lambda: last.get("/show/b") == ["edited", "reported"], "the edit arrives")
+        wait_until(lambda: last.get("/show/b") == ["edited", "reported"], "the edit arrives")
 
 
 CARTS = """
@@ -80,7 +83,7 @@ def test_a_ttl_is_shortened_node_by_node(level, tmp_path):
         nodes = cluster.of(3)
         for at, node in enumerate(nodes):
             assert node.request("POST", "/put", {"id": str(at)}).status == 200
-            until(lambda at=at: len(nodes[-1].get("/show")) == at + 1, "the row arrives")
+            wait_until(lambda at=at: len(nodes[-1].get("/show")) == at + 1, "the row arrives")
             node.kill()
             node.package = new
             node.start()

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build, until
+from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -93,7 +94,7 @@ def join_under_load(nodes: Cluster, expected: dict[str, int]) -> None:
         nodes.grow()
         nodes.settle()
         before = [client.done for client in clients]
-        until(
+        wait_until(
             lambda: all(c.done > b + 20 for c, b in zip(clients, before, strict=True)),
             "clients go on",
         )
@@ -177,7 +178,7 @@ def test_a_node_joins_under_load_and_another_dies(
         expected = fill(nodes)
         join_under_load(nodes, expected)
         for node in nodes.nodes:
-            until(lambda node=node: at_rest(node), f"{node.name} holds what is its own")
+            wait_until(lambda node=node: at_rest(node), f"{node.name} holds what is its own")
         for node in nodes.nodes:
             shows_all(node, expected)
         nodes.nodes[1].kill()

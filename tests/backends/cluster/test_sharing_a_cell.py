@@ -5,7 +5,8 @@ import shutil
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -130,8 +131,10 @@ def test_rows_states_and_jobs_of_all_nodes_are_merged(level, versions, tmp_path,
         post(nodes[0], "open_gate")
         expected = of_nodes(names, greeted=names, secrets=303)
         for node in nodes:
-            until(lambda node=node: node.get("/known") == expected, f"{node.name} has all rows")
-            until(lambda node=node: node.get("/noted") == names, f"{node.name} has all notes")
+            wait_until(
+                lambda node=node: node.get("/known") == expected, f"{node.name} has all rows"
+            )
+            wait_until(lambda node=node: node.get("/noted") == names, f"{node.name} has all notes")
             assert post(node, "number")["result"] > used
             assert ("may replace one" in warnings_of(node, capsys)) == (level == "eventual")
             assert (node.data / "set-aside-1").exists() == (level == "eventual")
@@ -237,7 +240,7 @@ def test_the_two_versions_do_not_connect(versions, tmp_path):
             node.package = shared
             node.start()
             if node is nodes[0]:
-                until(lambda: "stop all nodes, then start" in nodes[0].log, "it is rejected")
+                wait_until(lambda: "stop all nodes, then start" in nodes[0].log, "it is rejected")
                 assert nodes[1].get("/known") == of_nodes(["n2"], greeted=[])
                 assert node.stop() == 0  # although it waits for a quorum
                 node.package = own
@@ -259,7 +262,7 @@ def test_the_rows_of_a_single_node_reach_a_later_member(level, versions, tmp_pat
         restart(cluster.nodes, shared)
         cluster.package = shared
         second = cluster.grow()
-        until(lambda: second.get("/known") == of_nodes(["n1"], greeted=[]), "it has the rows")
+        wait_until(lambda: second.get("/known") == of_nodes(["n1"], greeted=[]), "it has the rows")
         assert ("the Raft log holds recent writes" in second.log) == (level == "strong")
 
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build, until
+from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -51,16 +52,18 @@ def test_a_node_suspended_for_20_s_rejoins_without_data_loss(tmp_path: Path) -> 
         go_on(one, two, three)
         two.signal(signal.SIGSTOP)
         stopped = time.monotonic()
-        until(lambda: others_see("suspect"), "n2 is suspected", PATIENCE)
-        until(lambda: others_see("dead"), "n2 is dead", PATIENCE)
+        wait_until(lambda: others_see("suspect"), "n2 is suspected", PATIENCE)
+        wait_until(lambda: others_see("dead"), "n2 is dead", PATIENCE)
         assert time.monotonic() - stopped > DEAD_SECONDS - SLACK
-        until(lambda: time.monotonic() - stopped > STOPPED_SECONDS and others_see("dead"), "20 s")
+        wait_until(
+            lambda: time.monotonic() - stopped > STOPPED_SECONDS and others_see("dead"), "20 s"
+        )
 
         two.signal(signal.SIGCONT)
-        until(lambda: others_see("alive"), "n2 has refuted its death", PATIENCE)
+        wait_until(lambda: others_see("alive"), "n2 has refuted its death", PATIENCE)
         go_on(one, two, three)
         for node in (one, two, three):
-            until(
+            wait_until(
                 lambda node=node: node.get("/hits_of/page")["result"] == acknowledged,
                 f"{node.name} counts {acknowledged}",
                 PATIENCE,

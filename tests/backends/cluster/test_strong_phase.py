@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import MakeCluster, until
+from tests.backends.cluster.processes import MakeCluster
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.slow
@@ -15,27 +16,31 @@ def test_a_majority_continues_and_a_minority_reports_the_partition(
 ) -> None:
     nodes = cluster("strong")
     one, two, three = nodes.of(3)
-    until(
+    wait_until(
         lambda: all(n.request("POST", "/hit/page").status == 200 for n in nodes.nodes), "all take"
     )
-    until(lambda: all(n.status()["phase"] == "distributed" for n in nodes.nodes), "all are well")
-    until(lambda: len(one.status()["consensus"]["voters"]) == 3, "all vote")
+    wait_until(
+        lambda: all(n.status()["phase"] == "distributed" for n in nodes.nodes), "all are well"
+    )
+    wait_until(lambda: len(one.status()["consensus"]["voters"]) == 3, "all vote")
     three.kill()
-    until(
+    wait_until(
         lambda: one.observe_change()["n3"] == two.observe_change()["n3"] == "dead",
         "n3 is dead to the others",
     )
     for node in (one, two):
         assert node.status()["phase"] == "distributed"
-        until(lambda node=node: node.request("POST", "/hit/page").status == 200, "it takes writes")
+        wait_until(
+            lambda node=node: node.request("POST", "/hit/page").status == 200, "it takes writes"
+        )
     two.kill()
-    until(lambda: one.status()["phase"] == "partitioned", "n1 is alone")
+    wait_until(lambda: one.status()["phase"] == "partitioned", "n1 is alone")
     refused = one.as_operator("POST", "/hit/page")
     assert (refused.status, refused.body["definite"]) == (503, True)
     assert refused.body["error"] == "no quorum: 1 of 3 voters are reachable"
     two.start()
     three.start()
-    until(lambda: all(n.ready() for n in nodes.nodes), "all are back")
+    wait_until(lambda: all(n.ready() for n in nodes.nodes), "all are back")
     assert {node.status()["phase"] for node in nodes.nodes} == {"distributed"}
     assert one.request("POST", "/hit/page").status == 200
 
@@ -44,4 +49,6 @@ def test_a_majority_continues_and_a_minority_reports_the_partition(
     secret.write_text("that nobody else has\n")
     three.start("--cluster-secret-file", str(secret))
     told = "uses a different cluster secret\n"
-    until(lambda: told in three.log, "its log says what keeps it out, and nothing of addresses")
+    wait_until(
+        lambda: told in three.log, "its log says what keeps it out, and nothing of addresses"
+    )

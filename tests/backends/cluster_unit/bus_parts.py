@@ -170,12 +170,6 @@ async def ignore(_batch: object) -> None:
     """Nobody listens."""
 
 
-async def until(condition: Callable[[], object]) -> None:
-    """Lets others run until it holds."""
-    while not condition():  # noqa: ASYNC110 - the condition may be anything
-        await trio.sleep(0.001)
-
-
 def run(test: Callable[[], Awaitable[None]], seconds: float = 60) -> None:
     """Runs an async test; what hangs is a failure."""
 

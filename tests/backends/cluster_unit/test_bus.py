@@ -22,9 +22,9 @@ from tests.backends.cluster_unit.bus_parts import (
     run,
     running_bus,
     stranger,
-    until,
 )
 from tests.support.ports import free_port
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

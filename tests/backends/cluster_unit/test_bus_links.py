@@ -26,8 +26,8 @@ from tests.backends.cluster_unit.bus_parts import (
     hello,
     run,
     running_bus,
-    until,
 )
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -34,8 +34,8 @@ from tests.backends.cluster_unit.bus_parts import (
     run,
     running_bus,
     stranger,
-    until,
 )
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -22,15 +22,8 @@ from somart.core.protocols.wire.messages import (
 )
 from somart.core.protocols.wire.raft_messages import Append, Entry
 from somart.core.protocols.wire.traffic_tap import CONCEALED, TrafficWatchers, summarise
-from tests.backends.cluster_unit.bus_parts import (
-    SECRET,
-    Memo,
-    connect,
-    hello,
-    run,
-    running_bus,
-    until,
-)
+from tests.backends.cluster_unit.bus_parts import SECRET, Memo, connect, hello, run, running_bus
+from tests.support.waiting import until
 
 VERSION = VersionWire((1, 0, "a"))
 

@@ -23,6 +23,7 @@ from somart.etcd.engine import EtcdBackend
 from somart.etcd.transaction_order import EtcdTimeouts
 from tests.support.engine_shells import Bystander
 from tests.support.programs import compile_text
+from tests.support.waiting import until
 
 _prefixes = itertools.count(1)
 
@@ -95,14 +96,6 @@ def run(test: Callable[[], Awaitable[None]], seconds: float = 60) -> None:
             await test()
 
     trio.run(bounded)
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """Wait for a condition. The caller sets the timeout."""
-    while True:
-        if condition():
-            return
-        await trio.sleep(0.01)
 
 
 @dataclass

@@ -16,8 +16,9 @@ from somart.core.errors import NO_QUORUM
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.core.node.options import ServeOptions
 from somart.etcd.client import EtcdClient, EtcdError, to_wire
-from tests.backends.etcd.etcd_apps import nodes, run, until
+from tests.backends.etcd.etcd_apps import nodes, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -12,10 +12,11 @@ import trio
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import UNKNOWN
-from tests.backends.etcd.etcd_apps import Node, nodes, run, until
+from tests.backends.etcd.etcd_apps import Node, nodes, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
 from tests.backends.etcd.etcd_processes import _PAUSE, MANIFEST, Served
 from tests.support.paths import TESTS
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

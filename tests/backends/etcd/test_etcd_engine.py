@@ -18,8 +18,9 @@ from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.client import EtcdClient, from_wire, to_wire
 from somart.etcd.transaction_order import EtcdTimeouts
 from tests.backends.cluster.on_call_program import ON_CALL, reject_one_of_each_pair
-from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, program, run, until
+from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, program, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -9,9 +9,10 @@ import pytest
 import trio
 
 from somart.etcd.transaction_order import EtcdTimeouts
-from tests.backends.etcd.etcd_apps import fresh_prefix, nodes, program, run, until
+from tests.backends.etcd.etcd_apps import fresh_prefix, nodes, program, run
 from tests.backends.etcd.etcd_clients import Clients
 from tests.backends.etcd.etcd_members import Members, needs_etcd
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

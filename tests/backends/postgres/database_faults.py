@@ -28,7 +28,8 @@ from tests.backends.cluster.processes import PACKAGE, Cluster, Node, build
 from tests.backends.cluster.strong_faults import PROGRAM, killed, others, stopped
 from tests.backends.postgres.faulty_proxy import CUTS, Fault, Proxy, before_response
 from tests.backends.postgres.postgres_setups import ReplicatedServer
-from tests.support.postgres import PASSWORD, PostgresServer, database_name, url_of, wait_until
+from tests.support.postgres import PASSWORD, PostgresServer, database_name, url_of
+from tests.support.waiting import wait_until
 
 CALLS = 40
 """The successful calls that a fault lasts."""

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from tests.support import forked
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 STOREFRONT = Path(__file__).with_name("storefront.cell")
 

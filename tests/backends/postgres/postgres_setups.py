@@ -14,15 +14,8 @@ import pytest
 
 from tests.backends.cluster_unit.authority import Authority
 from tests.support.ports import free_port
-from tests.support.postgres import (
-    PASSWORD,
-    USER,
-    Daemon,
-    PostgresServer,
-    server_directory,
-    url_of,
-    wait_until,
-)
+from tests.support.postgres import PASSWORD, USER, Daemon, PostgresServer, server_directory, url_of
+from tests.support.waiting import wait_until
 
 PGBOUNCER = shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer")
 

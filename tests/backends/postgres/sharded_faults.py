@@ -28,7 +28,8 @@ from tests.backends.postgres.database_faults import (
 )
 from tests.backends.postgres.faulty_proxy import Link, Proxy
 from tests.support import forked
-from tests.support.postgres import PostgresServer, database_name, url_of, wait_until
+from tests.support.postgres import PostgresServer, database_name, url_of
+from tests.support.waiting import wait_until
 
 STEPS = {
     "lock": rb"soma\.lock_batch",

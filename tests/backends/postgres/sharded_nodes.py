@@ -109,11 +109,6 @@ async def eventually(call, *args):
             await trio.sleep(0.05)
 
 
-async def until(condition):
-    while not condition():  # noqa: ASYNC110
-        await trio.sleep(0.02)
-
-
 def sql(url, text):
     with psycopg.connect(url) as connection:
         return connection.execute(text).fetchall()

@@ -51,11 +51,6 @@ def run(test):
     trio.run(bounded)
 
 
-async def until(condition):
-    while not condition():  # noqa: ASYNC110
-        await trio.sleep(0.01)
-
-
 async def together(calls):
     async with trio.open_nursery() as nursery:
         for call in calls:

@@ -14,8 +14,9 @@ from somart.postgres.store.batches.batch import Batch
 from somart.postgres.store.commits.committer import Committer
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.backends.postgres.postgres_setups import pgbouncer
-from tests.backends.postgres.shop_nodes import counted, node, run, sql, together, until
+from tests.backends.postgres.shop_nodes import counted, node, run, sql, together
 from tests.support.postgres import database_name, url_of
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

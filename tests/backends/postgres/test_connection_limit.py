@@ -12,8 +12,9 @@ from somart.core.node.database_url import CONNECTIONS_VARIABLE, DatabaseUrl
 from somart.postgres.store.connections.connection import Connection, Pool, Statement
 from somart.postgres.store.connections.connection_limit import Use
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.backends.postgres.sharded_nodes import node, run, sql, traffic, until
+from tests.backends.postgres.sharded_nodes import node, run, sql, traffic
 from tests.support.postgres import USER, PostgresServer
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

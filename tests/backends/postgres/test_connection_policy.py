@@ -9,7 +9,8 @@ from somart.postgres.store.administration.catalog import install_schema
 from somart.postgres.store.administration.leadership import Leadership
 from somart.postgres.store.connections.connection import DatabaseError, Pool, Statement, connect
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import PostgresServer, wait_until
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 SLEEPING = (

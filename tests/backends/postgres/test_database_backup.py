@@ -19,10 +19,11 @@ from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
 from somart.postgres.store.administration.conversion import StoredRow, due_row, served_row
-from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.backends.cluster.processes import MANIFEST, Cluster, build
 from tests.support.paths import TESTS
 from tests.support.postgres import PASSWORD
 from tests.support.soak_cases import ci_keeps
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -158,7 +159,9 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
         post(first, "/change")
         ids = [post(first, f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)]
         state, jobs = state_of(first), jobs_of(first, capsys)
-        until(lambda: not soma("backup", first.bus, "-o", file) and has_both_timers(file), "timers")
+        wait_until(
+            lambda: not soma("backup", first.bus, "-o", file) and has_both_timers(file), "timers"
+        )
         ids.append(post(first, "/note/lost"))
     rewrite(file, make_monthly_overdue)
     assert soma("restore", file, "--database", database_url, "--key-file", key) == 0
@@ -168,7 +171,7 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
         assert state_of(node) == state
         assert jobs_of(node, capsys, "--database", database_url) == jobs
         assert post(node, "/note/0", Idempotency_Key="k0") == ids[0]
-        until(lambda: monthly_runs(node) == 1, "the missed run is made up for")
+        wait_until(lambda: monthly_runs(node) == 1, "the missed run is made up for")
         assert query(database_url, "select expires_at > now() from soma_views.shop_brief") == [(1,)]
         ids.append(post(node, "/note/later", Idempotency_Key="later"))
         state = state_of(node)
@@ -180,10 +183,10 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
     with Cluster(package, tmp_path / "after") as cluster:
         assert soma("restore", file, "--data", cluster.folder / "n1" / "data") == 0
         nodes = start_cluster(cluster, key.read_bytes(), 2 if kind == "eventual" else 1)
-        until(lambda: state_of(nodes[-1]) == state, "the last node has everything")
+        wait_until(lambda: state_of(nodes[-1]) == state, "the last node has everything")
         assert jobs_of(nodes[0], capsys) == jobs
         assert post(nodes[0], "/note/later", Idempotency_Key="later") == ids[-2]
-        until(lambda: monthly_runs(nodes[0]) == 2, "the missed run is made up for")
+        wait_until(lambda: monthly_runs(nodes[0]) == 2, "the missed run is made up for")
         ids.append(post(nodes[-1], "/note/last"))
         assert nodes[-1].get("/show")["logs"][0][-2:] == ["later", "last"]
     assert len({one["result"] for one in ids}) == len(ids)
@@ -242,9 +245,13 @@ def test_a_backup_of_a_released_version_restores(tmp_path, database_url):
             steps = expected(f"three-{entity}")[0]["history"]
             assert history_of(node, entity) == [[s["at"], s["state"], s["handler"]] for s in steps]
         overdue = expected("three-overdue")
-        until(lambda: node.get("/happened")["eventual"] == overdue["eventual"], "timers have run")
+        wait_until(
+            lambda: node.get("/happened")["eventual"] == overdue["eventual"], "timers have run"
+        )
         payments = overdue["strong"]["payments"]
-        until(lambda: node.get("/happened")["strong"]["payments"] == payments, "timeouts have run")
+        wait_until(
+            lambda: node.get("/happened")["strong"]["payments"] == payments, "timeouts have run"
+        )
 
 
 def expected(name):

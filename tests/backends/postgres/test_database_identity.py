@@ -23,16 +23,9 @@ from tests.backends.postgres.sharded_nodes import (
     resharding,
     run,
     sql,
-    until,
 )
-from tests.support.postgres import (
-    PASSWORD,
-    PROGRAMS,
-    PostgresServer,
-    database_name,
-    url_of,
-    wait_until,
-)
+from tests.support.postgres import PASSWORD, PROGRAMS, PostgresServer, database_name, url_of
+from tests.support.waiting import until, wait_until
 
 pytestmark = pytest.mark.slow
 

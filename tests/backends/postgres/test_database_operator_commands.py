@@ -7,7 +7,8 @@ import pytest
 from somac.cli import run_command
 from tests.backends.cluster.people_program import ERASED, KEPT, people
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import database_name, wait_until
+from tests.support.postgres import database_name
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -21,14 +21,8 @@ from tests.backends.postgres.faulty_proxy import (
     truncate_request,
 )
 from tests.support.ports import free_port
-from tests.support.postgres import (
-    PASSWORD,
-    USER,
-    PostgresServer,
-    database_name,
-    url_of,
-    wait_until,
-)
+from tests.support.postgres import PASSWORD, USER, PostgresServer, database_name, url_of
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,8 @@ from somart.core.txn.transaction import fetched
 from somart.embedded import open_app
 from tests.backends.postgres.node_processes import STOREFRONT
 from tests.support.ports import free_port
-from tests.support.postgres import PASSWORD, url_of, wait_until
+from tests.support.postgres import PASSWORD, url_of
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,9 @@ import trio
 
 from somart.core.base import limits
 from somart.core.txn.event_hub import GAP, Event, EventHub
-from tests.backends.postgres.sharded_nodes import eventually, node, run, until
+from tests.backends.postgres.sharded_nodes import eventually, node, run
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import until
 
 BIDS = """cell Bank {
     scale { replicas: 2, shard: bids }

@@ -32,9 +32,9 @@ from somart.postgres.peers import network, outgoing
 from somart.postgres.peers.contention import HOT_SECONDS, Affinity, Contention
 from somart.postgres.peers.incoming import ForwardedRequest
 from somart.postgres.store.receipts import Receipts
-from tests.backends.etcd.etcd_apps import until
 from tests.support.postgres import PostgresServer, needs_postgres
 from tests.support.programs import compile_text
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_postgres]
 

@@ -16,7 +16,7 @@ from somart.postgres.store.layout.ids import Draw, IdCounter
 from tests.backends.postgres import sharded_nodes
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.shop_nodes import SCALE, node, run, sql, together
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

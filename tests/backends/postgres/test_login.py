@@ -10,11 +10,11 @@ import pytest
 
 from tests.backends.cluster.processes import build
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 
 SOURCE = """
 cell type Claims { email: String? }

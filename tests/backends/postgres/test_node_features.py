@@ -14,7 +14,8 @@ from wsproto import ConnectionType, WSConnection, events
 from somac.cli import run_command
 from somart.core.base import limits
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import PASSWORD, wait_until
+from tests.support.postgres import PASSWORD
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,9 @@ from somac.cli import run_command
 from somac.cli.run_commands import serve_reload
 from tests.backends.postgres.node_processes import STOREFRONT, NodeProcess
 from tests.support.ports import free_port
-from tests.support.postgres import PASSWORD, PostgresServer, url_of, wait_until
+from tests.support.postgres import PASSWORD, PostgresServer, url_of
 from tests.support.programs import build_package
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from somart.postgres.store.reads.reader import PostgresReader
 from somart.postgres.store.statements.sender import Sender
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 from tests.system.model.laws.nodes import SourceNode
 
 pytestmark = pytest.mark.slow

@@ -29,8 +29,8 @@ from tests.backends.postgres.shop_nodes import (
     run,
     sql,
     together,
-    until,
 )
+from tests.support.waiting import until
 
 # --- indexes --------------------------------------------------------------------------------------
 

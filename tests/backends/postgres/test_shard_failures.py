@@ -12,8 +12,9 @@ from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.postgres.store.connections.connection import Connection, DatabaseError
-from tests.backends.postgres.sharded_nodes import eventually, node, prepared, resharding, run, until
+from tests.backends.postgres.sharded_nodes import eventually, node, prepared, resharding, run
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

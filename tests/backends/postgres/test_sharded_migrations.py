@@ -11,7 +11,8 @@ from somart.core.migrations.runner import run_pending
 from tests.backends.cluster.people_program import ERASED, KEPT, people
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import keys_of, node, prepared, run
-from tests.support.postgres import database_name, wait_until
+from tests.support.postgres import database_name
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.compiler.check.shard_programs import SHARDED
 from tests.support.paths import ROOT
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

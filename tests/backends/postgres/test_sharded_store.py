@@ -23,9 +23,9 @@ from tests.backends.postgres.sharded_nodes import (
     run,
     sql,
     traffic,
-    until,
 )
 from tests.support.postgres import database_name
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

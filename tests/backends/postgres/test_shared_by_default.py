@@ -14,8 +14,9 @@ from somart.core.jobs.transactions import commit
 from somart.postgres.database_checks import per_process_warnings
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import compiled
-from tests.support.postgres import database_name, wait_until
+from tests.support.postgres import database_name
 from tests.support.programs import build_package
+from tests.support.waiting import wait_until
 
 SHOP = """
 cell type Order { item: String }

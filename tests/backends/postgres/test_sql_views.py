@@ -17,8 +17,9 @@ from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
 from somart.postgres.store.sql_views import view_definitions, views
 from somart.postgres.store.store import PostgresStore
-from tests.support.postgres import PASSWORD, USER, database_name, url_of, wait_until
+from tests.support.postgres import PASSWORD, USER, database_name, url_of
 from tests.support.programs import compile_text
+from tests.support.waiting import wait_until
 
 SOURCE = """
 cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

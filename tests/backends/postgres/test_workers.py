@@ -23,7 +23,8 @@ from somac.cli.commands import invoke
 from tests.backends.cluster.processes import build
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.ports import free_port
-from tests.support.postgres import PASSWORD, database_name, url_of, wait_until
+from tests.support.postgres import PASSWORD, database_name, url_of
+from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.slow,

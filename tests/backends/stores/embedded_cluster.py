@@ -19,7 +19,7 @@ from somart.core.node.single_node import NodeAddresses
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.cluster_options import ClusterOptions
 from somart.core.protocols.wire.transport_security import BusSecurity
-from tests.backends.etcd.etcd_apps import until
+from tests.support.waiting import until
 
 CONFIG = ClusterConfig(election_ms=300, dial_first_ms=5, dial_most_ms=50)
 AUTOPILOT_MS = 20

@@ -6,8 +6,8 @@ import pytest
 import trio
 
 from somart import ProgramSpec, SomaError
-from tests.backends.etcd.etcd_apps import until
 from tests.backends.stores.engine_hosts import Calls, Host, run
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

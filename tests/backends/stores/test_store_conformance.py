@@ -21,13 +21,13 @@ from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
-from tests.backends.etcd.etcd_apps import until
 from tests.backends.stores.engine_hosts import (
     BACKENDS,
     STRONG,
     host_of,
 )
 from tests.support.programs import compile_text
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.support import forked
-from tests.support.postgres import wait_until
 from tests.support.programs import share_bytecode
+from tests.support.waiting import wait_until
 
 START_SECONDS = 60
 LISTENING = re.compile(r"listening on (http://[^\s/]+)")

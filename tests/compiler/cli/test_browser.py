@@ -14,9 +14,9 @@ from playwright.sync_api import Browser, Page, Response
 
 from tests.compiler.cli.servers import Server
 from tests.compiler.cli.web_program import SECONDS, wall
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 ASK = """async ([url, asked]) => {
     try { const answer = await fetch(url, asked); return [answer.status, await answer.text()]; }
     catch (error) { return error.name; }
@@ -27,12 +27,6 @@ ASK = """async ([url, asked]) => {
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     with wall(tmp_path_factory.mktemp("wall")) as running:
         yield running
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with opened_browser() as opened:
-        yield opened
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 
 from somac.codegen.runtime_vendoring import vendor_runtime
 from tests.compiler.cli.servers import Server, python_module
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from typing import TextIO
 
 import pytest
 
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -16,10 +16,10 @@ from playwright.sync_api import Browser, Page, expect
 
 from tests.compiler.cli.hour_ago import MARKUP, live_an_hour_ago, write_program
 from tests.compiler.cli.servers import Server
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 SERVE = [sys.executable, "-m", "somac", "serve", "queue.cell"]
 PATIENCE_MS = 30_000
 
@@ -46,11 +46,9 @@ def server(place: Place) -> Iterator[Server]:
     running.stop()
 
 
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
+@pytest.fixture(scope="module", autouse=True)
+def patient_expectations() -> None:
     expect.set_options(timeout=PATIENCE_MS)
-    with opened_browser() as opened:
-        yield opened
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ import httpx
 import pytest
 
 from tests.compiler.cli.servers import Server
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''
 cell type Topic { variants { Data = "data", Web = "web" } }
 cell type Shape { variants { Dot, Circle(Int) } }

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import wait_until
 from tests.support.sentry_receiver import TRACKING, SentryReceiver
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

@@ -11,9 +11,9 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.compiler.cli.servers import Server
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''
 cell type Topic { variants { Data = "data", Web = "web" } }
 cell type Talk {

@@ -13,7 +13,7 @@ from somart.core.http.messages.cors import CorsPolicy, PreflightLog
 from somart.core.http.messages.message import Request
 from somart.core.http.routes.frontend import has_hashed_name
 from tests.compiler.cli.servers import Server
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 
 PROGRAM = """
 cell Cards {
@@ -120,7 +120,7 @@ def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
 
 
 @pytest.mark.slow
-@NEEDED
+@needs_browser
 def test_a_link_from_another_site_needs_one_more_click(project, tmp_path):
     server = Server(SERVE, tmp_path, tmp_path / "data")
     try:

@@ -13,7 +13,7 @@ from somart.core.http.messages.trusted_proxies import TrustedProxies
 from somart.core.node.options import make_parser, options_of
 from tests.compiler.cli.servers import Server, python_module
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 URL = "postgres://me:hunter2@db.internal/shop"
 OTHER_URL = "postgresql://db.internal/other"

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import threading
-import time
 
 import pytest
 
 from somac.cli import run_command
 from somart.core.node.options import make_parser, options_of
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.waiting import wait_until
 
 PROGRAM = """
 cell Desk {
@@ -23,14 +22,6 @@ cell Desk {
 """
 
 
-def wait_for(condition):
-    end = time.monotonic() + 60
-    while not (found := condition()):
-        assert time.monotonic() < end
-        threading.Event().wait(0.02)
-    return found
-
-
 @pytest.fixture
 def serve(tmp_path, capsys):
     """Yield a function that starts a node, and returns it with a runner of `soma calls`."""
@@ -40,7 +31,7 @@ def serve(tmp_path, capsys):
     def start(*options):
         command = [*python_module("somac"), "serve", "desk.cell", *options]
         started.append(server := Server(command, tmp_path, tmp_path / "data"))
-        bus = wait_for(lambda: [line for line in server.log if "bus: listening" in line])[0]
+        bus = wait_until(lambda: [line for line in server.log if "bus: listening" in line])[0]
         address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"
 
         def calls(command, *words):
@@ -88,7 +79,7 @@ def test_a_paused_node_lets_an_operator_drop_a_job(serve):
     assert calls("drop", "--all")[0] == calls("drop", "unknown")[0] == 1
     assert calls("drop", keys["Desk.note(poison)"]) == (0, "1 call dropped\n")
     assert calls("resume") == (0, "this node runs jobs\n")
-    assert wait_for(lambda: server.call("/noted")) == ["good"]
+    assert wait_until(lambda: server.call("/noted")) == ["good"]
     assert calls("pause")[0] == 0
     assert json.loads(calls("list", "--json")[1])["paused"]
 
@@ -103,7 +94,7 @@ def test_a_web_node_only_enqueues_and_a_job_node_only_runs(serve):
     assert server.stop() == 0
 
     server, calls = serve("--role", "jobs")
-    wait_for(lambda: "0 pending" in calls("list")[1])
+    wait_until(lambda: "0 pending" in calls("list")[1])
     for path in ("/noted", "/noted", "/openapi.json", "/__somata"):
         status, body = server.call(path)
         assert (status, "only runs jobs" in body["error"]) == (503, True)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -15,6 +13,7 @@ from somac.cli import run_command
 from tests.compiler.cli.provider import Provider
 from tests.compiler.cli.provider import provider as providing
 from tests.compiler.cli.servers import Server, python_module
+from tests.support.waiting import wait_until
 
 SHOP = """
 cell Shop {
@@ -64,13 +63,6 @@ def start(tmp_path: Path, provider: Provider) -> Iterator[Callable[[], Server]]:
             server.kill()
 
 
-def wait_for(condition: Callable[[], bool], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "timed out"
-        threading.Event().wait(0.02)  # polling without a pause would starve the server
-
-
 @pytest.mark.slow
 def test_a_job_interrupted_by_a_crash_is_retried_with_the_same_key(
     start: Callable[[], Server], provider: Provider
@@ -82,7 +74,7 @@ def test_a_job_interrupted_by_a_crash_is_retried_with_the_same_key(
     server.kill()
     provider.open.set()
     server = start()
-    wait_for(lambda: server.call("/order/a")["status"] == "paid")
+    wait_until(lambda: server.call("/order/a")["status"] == "paid")
     assert server.call("/order/a") == {"status": "paid", "receipts": ["a"]}
     first, second = provider.asked
     assert first == second
@@ -104,7 +96,7 @@ def test_each_order_completes_once_despite_crashes(
         provider.wait_asked(20 * life + 1)
         server.kill()
         server = start()
-    wait_for(lambda: server.call("/ended") == {"result": 60})
+    wait_until(lambda: server.call("/ended") == {"result": 60})
     assert Counter(provider.charged.values()) == Counter(good)
     for order in good:
         assert server.call(f"/order/{order}") == {"status": "paid", "receipts": [order]}
@@ -123,7 +115,7 @@ def test_cell_responds_while_200_jobs_wait_for_a_provider(
     provider.wait_asked(200)
     assert server.call("/ping") == {"result": "pong"}
     provider.open.set()
-    wait_for(lambda: server.call("/ended") == {"result": 200})
+    wait_until(lambda: server.call("/ended") == {"result": 200})
     assert len(provider.asked) == 200
 
 
@@ -144,7 +136,7 @@ def test_an_operator_retries_a_dead_letter_job(
 ) -> None:
     provider.faulty = True
     server = start()
-    wait_for(lambda: any("bus: listening" in line for line in server.log))
+    wait_until(lambda: any("bus: listening" in line for line in server.log))
     bus = next(line for line in server.log if "bus: listening" in line)
     address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"
     server.call("/pay_once/a", method="POST")
@@ -154,13 +146,13 @@ def test_an_operator_retries_a_dead_letter_job(
         code = run_command(["calls", words[0], address, *words[1:]])
         return f"{code} {capsys.readouterr().out}"
 
-    wait_for(lambda: calls("list").startswith("0 2 in the dead-letter queue, 0 pending"))
+    wait_until(lambda: calls("list").startswith("0 2 in the dead-letter queue, 0 pending"))
     found = {call["call"]: call for call in json.loads(calls("list", "--json")[2:])["calls"]}
     call = found["Shop.charge(a)"]
     assert (call["state"], call["tried"]) == ("stopped", 1)
     assert "status code 503" in call["error"]
     assert calls("retry", call["key"]) == "0 1 call tried again\n"
-    wait_for(lambda: server.call("/order/a")["status"] == "paid")
+    wait_until(lambda: server.call("/order/a")["status"] == "paid")
     assert server.call("/order/b")["status"] == "paying"
     assert calls("drop", "--all") == "0 1 call dropped\n"
     assert calls("list") == "0 0 in the dead-letter queue, 0 pending\n"

@@ -21,8 +21,8 @@ from somart.core.node.process import OPERATOR_COMMANDS
 from somart.operator_commands.commands import COMMANDS
 from somart.operator_commands.entry import run_command as run_package_command
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
 from tests.support.programs import share_bytecode
+from tests.support.waiting import wait_until
 
 NOTES = """cell Notes {
     memory { notes: Map<String, String> [persistent] }

@@ -15,10 +15,10 @@ import pytest
 from tests.compiler.cli.external_tools import command
 from tests.compiler.cli.servers import python_module
 from tests.support import forked
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
 from tests.support.programs import share_bytecode
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -192,7 +192,7 @@ def correct_a_note(product):
     look_at(olga, "support-row")
 
 
-@NEEDED
+@needs_browser
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
 def test_a_team_uses_the_product(project, backend, request):

@@ -9,7 +9,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.compiler.cli.servers import Server, python_module
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

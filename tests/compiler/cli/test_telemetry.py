@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import sys
 import threading
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from typing import Any
 import pytest
 
 from tests.compiler.cli.servers import Server
+from tests.support.waiting import wait_until
 
 pytest.importorskip("opentelemetry.sdk")
 
@@ -35,7 +35,6 @@ cell Shop {
     on note(what: String) { what }
 }
 """
-PAUSE = threading.Event()  # never set
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
 
 
@@ -110,10 +109,7 @@ def test_one_trace_over_three_nodes(
         first = nodes[-1]
         header = {"traceparent": f"00-{TRACE}-00f067aa0ba902b7-01", "tracestate": "a=1, b=2"}
         assert ask(f"{first.url}/order", header) == {"result": "taken"}
-        deadline = time.monotonic() + 60
-        while not any("/keep/7" in line for line in nodes[0].log):
-            assert time.monotonic() < deadline, first.log
-            PAUSE.wait(0.05)
+        wait_until(lambda: "/keep/7" in "".join(nodes[0].log), lambda: first.log)
     finally:
         for node in reversed(nodes):
             assert node.stop() == 0

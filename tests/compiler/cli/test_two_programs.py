@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import sys
-import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,6 +13,7 @@ from typing import Any
 import pytest
 
 from tests.compiler.cli.servers import Server
+from tests.support.waiting import wait_until
 
 WAIT_SECONDS = 60
 
@@ -58,11 +58,7 @@ def serving(folder: Path, name: str, source: str) -> Iterator[Server]:
 
 
 def eventually(get: Callable[[], Any], wanted: Any) -> None:
-    """Poll `get` until it returns `wanted`, or fail at the timeout."""
-    end = time.monotonic() + WAIT_SECONDS
-    while (found := get()) != wanted and time.monotonic() < end:
-        pass
-    assert found == wanted
+    wait_until(lambda: get() == wanted, lambda: f"{get()!r} is not {wanted!r}")
 
 
 def socket_of(server: Server) -> str:

@@ -11,8 +11,8 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App
 from somart.core.operations.status.node_overview import state_of
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import wait_until
 from tests.support.programs import compile_text
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

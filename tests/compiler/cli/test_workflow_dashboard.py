@@ -13,8 +13,8 @@ from somac.cli.commands import invoke
 from somac.cli.service_commands.top_and_show import entity_lines
 from tests.compiler.cli.hour_ago import MANIFEST, write_program
 from tests.compiler.cli.servers import Server
-from tests.support.browser import NEEDED, opened_browser
-from tests.support.postgres import wait_until
+from tests.support.browser import needs_browser, opened_browser
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -122,7 +122,7 @@ def test_an_import_cannot_put_a_run_at_a_step(tmp_path, capsys):
     assert "only workflow 'trip' can move a run to 'booking'" in "".join(capsys.readouterr())
 
 
-@NEEDED
+@needs_browser
 def test_the_timeline_offers_retry_and_abort(server):
     parked(server, 4)
     expect.set_options(timeout=30_000)
@@ -200,7 +200,7 @@ def test_an_operator_hands_over_a_run_that_has_lost_access(teams):
     assert hand_over(user="bob").status_code == 409
 
 
-@NEEDED
+@needs_browser
 def test_the_timeline_offers_a_hand_over(teams):
     without_access(teams, 2)
     expect.set_options(timeout=30_000)

@@ -19,7 +19,7 @@ from typing import Any
 import yaml
 
 from tests.backends.cluster.machines import Network
-from tests.backends.cluster.processes import until
+from tests.support.waiting import wait_until
 
 PORT = 8080
 
@@ -125,7 +125,7 @@ class StatefulSet:
         for pod in reversed(self.pods):
             assert self.stop(pod) == 0
             self.start(pod, package)
-            until(lambda pod=pod: self.ready(pod), f"{pod.name} is ready", 90)
+            wait_until(lambda pod=pod: self.ready(pod), f"{pod.name} is ready", 90)
 
     def end(self) -> None:
         for pod in self.pods:

@@ -15,7 +15,8 @@ from somart.core.http.routes import routing
 from tests.backends.cluster.processes import build
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support import forked
-from tests.support.postgres import PostgresServer, wait_until
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

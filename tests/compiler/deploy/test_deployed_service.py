@@ -14,9 +14,10 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.machines import Network
-from tests.backends.cluster.processes import MANIFEST, build, until
+from tests.backends.cluster.processes import MANIFEST, build
 from tests.compiler.deploy.images import TOOLS, Image, inside, process_in
 from tests.compiler.deploy.pods import Pod, StatefulSet
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -116,13 +117,13 @@ def test_an_upgrade_of_the_stateful_set_loses_nothing(tmp_path: Path, network: N
         for pod in cluster.pods:  # all at once: podManagementPolicy: Parallel
             cluster.start(pod, old)
         for pod in cluster.pods:
-            until(lambda pod=pod: cluster.ready(pod), f"{pod.name} is ready", 90)
+            wait_until(lambda pod=pod: cluster.ready(pod), f"{pod.name} is ready", 90)
         before = [pod.address for pod in cluster.pods]
         clients.start()
-        until(lambda: len(clients.stored) > 20, "clients write")
+        wait_until(lambda: len(clients.stored) > 20, "clients write")
         cluster.upgrade(new)
         after = len(clients.stored)
-        until(lambda: len(clients.stored) > after + 20, "clients go on")
+        wait_until(lambda: len(clients.stored) > after + 20, "clients go on")
         clients.done.set()
         clients.join()
         assert not set(before) & {pod.address for pod in cluster.pods}

@@ -11,7 +11,8 @@ from contextlib import contextmanager
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -66,7 +67,7 @@ def waits_for(node, *seeds):
 
 
 def sell(node):
-    until(lambda: node.request("PUT", "/seats/12A").status == 200, "the seat is sold")
+    wait_until(lambda: node.request("PUT", "/seats/12A").status == 200, "the seat is sold")
 
 
 def has_the_sale(node):
@@ -92,9 +93,9 @@ def test_a_replaced_node_joins_its_cluster(deployed, platform, consistency, lost
     with deployed(platform, consistency) as cluster:
         first, second, third = nodes = cluster.nodes
         first.start()
-        until(lambda: waits_for(first, second, third), "the first seed waits for both")
+        wait_until(lambda: waits_for(first, second, third), "the first seed waits for both")
         third.start()
-        until(lambda: waits_for(first, second), "an empty majority is not enough")
+        wait_until(lambda: waits_for(first, second), "an empty majority is not enough")
         second.start()
         for node in nodes:
             node.wait_ready()
@@ -106,12 +107,14 @@ def test_a_replaced_node_joins_its_cluster(deployed, platform, consistency, lost
         assert victim.stop() == 0
         victim.wipe()
         if is_removed:
-            until(lambda: witness.observe_change()[victim.name] == "left", "it has left")
+            wait_until(lambda: witness.observe_change()[victim.name] == "left", "it has left")
             assert run_command(["cluster", "remove", address_of(witness), victim.name]) == 0
             for node in (witness, nodes[lost - 2]):
-                until(lambda node=node: victim.name not in node.observe_change(), "it is removed")
+                wait_until(
+                    lambda node=node: victim.name not in node.observe_change(), "it is removed"
+                )
         victim.start()
-        until(lambda: has_the_sale(victim), "the replacement has the data")
+        wait_until(lambda: has_the_sale(victim), "the replacement has the data")
         assert victim.status()["cluster"] == name
 
 
@@ -144,9 +147,9 @@ def test_restored_data_founds_a_cluster_without_the_other_seeds(
         assert run_command(["restore", backup, "--data", str(first.data)]) == 0
         if is_second_running:
             cluster.nodes[1].start()
-            until(lambda: "cannot link" in cluster.nodes[1].log, "the empty seed is dialling")
+            wait_until(lambda: "cannot link" in cluster.nodes[1].log, "the empty seed is dialling")
         first.start()
-        until(lambda: has_the_sale(first), "the restored node serves")
+        wait_until(lambda: has_the_sale(first), "the restored node serves")
 
 
 @pytest.mark.parametrize(
@@ -170,7 +173,7 @@ def test_restored_data_founds_no_second_cluster(deployed, tmp_path, consistency,
         assert f"a cluster is running at {address_of(second)}" in first.log
         assert f"use {choice}" in first.log
         first.start(choice)
-        until(lambda: has_the_sale(first), "the restored node has joined")
+        wait_until(lambda: has_the_sale(first), "the restored node has joined")
         assert first.status()["cluster"] == second.status()["cluster"]
 
 

@@ -13,7 +13,7 @@ from tests.backends.postgres.node_processes import NodeProcess
 from tests.project.docs.pages import MANIFEST, fences
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.slow,

@@ -12,7 +12,7 @@ from somac import __version__
 from somac.cli.source_commands.doc import document_program
 from somac.docgen.static_site import SitePage, write_site
 from tests.project.docs.pages import LINK
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 from tests.support.paths import ROOT
 
 read_pages = runpy.run_path(str(ROOT / "docs" / "build_site.py"))["read_pages"]
@@ -121,7 +121,7 @@ def test_links_to_an_example_lead_to_its_source(tmp_path: Path) -> None:
     assert (ROOT / "examples" / "chat" / "app.cell").read_text("utf-8") in chat.markdown
 
 
-@NEEDED
+@needs_browser
 @pytest.mark.slow
 def test_its_examples_fit_and_its_search_finds_sections(tmp_path: Path) -> None:
     write_site(read_pages([ROOT / "docs"]), tmp_path)

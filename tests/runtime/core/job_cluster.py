@@ -18,6 +18,7 @@ from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.support.programs import compile_text
+from tests.support.waiting import until
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 
@@ -109,9 +110,7 @@ class Cluster:
         return self.rows("A.ends")
 
     async def until(self, condition, seconds=600):
-        with trio.fail_after(seconds):
-            while not condition():  # noqa: ASYNC110 - the time is virtual
-                await trio.sleep(0.05)
+        await until(condition, seconds, pause=0.05)
 
     async def drained(self):
         """Wait until all jobs have ended, and check that no attempt or slot is left."""

@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 MIB = 1024 * 1024
 SMALL = random.Random(1).randbytes(MIB + 12_345)

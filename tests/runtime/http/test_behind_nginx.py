@@ -9,8 +9,6 @@ import shutil
 import socket
 import subprocess
 import sys
-import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,11 +19,10 @@ from tests.runtime.http.socket_nodes import HANDSHAKE, RunningNode, node, read_u
 from tests.support.browser import CHROMIUM, opened_browser
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 PAGE = ROOT / "docs" / "reference" / "deployment-files.md"
 NGINX = shutil.which("nginx", path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin")
-START_SECONDS = 60
-_PAUSE = threading.Event()  # never set
 
 pytestmark = [
     pytest.mark.slow,
@@ -76,16 +73,14 @@ def nginx_before(running: RunningNode, folder: Path, bare: bool = False) -> Iter
     file = folder / "nginx.conf"
     file.write_text(configuration(folder, port, running, bare), "utf-8")
     process = subprocess.Popen([str(NGINX), "-p", str(folder), "-c", str(file)])
+
+    def is_listening() -> bool:
+        assert process.poll() is None, (folder / "error.log").read_text()
+        with socket.socket() as client:
+            return client.connect_ex(("127.0.0.1", port)) == 0
+
     try:
-        deadline = time.monotonic() + START_SECONDS
-        while True:
-            try:
-                socket.create_connection(("127.0.0.1", port), timeout=1).close()
-                break
-            except OSError:
-                assert process.poll() is None, (folder / "error.log").read_text()
-                assert time.monotonic() < deadline, "nginx does not listen"
-                _PAUSE.wait(0.02)
+        wait_until(is_listening, "nginx listens")
         yield port
     finally:
         process.terminate()

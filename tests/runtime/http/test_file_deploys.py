@@ -6,7 +6,7 @@ from somac.cli import run_command
 from somart.core.model.stored_types import WireOptions
 from somart.core.schema.model import to_json
 from tests.runtime.http.file_versions import failed_start, failure_of, project, start
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 __all__ = ["project"]  # fixtures
 

@@ -9,7 +9,7 @@ from threading import Thread
 import pytest
 
 from tests.runtime.http.drive_nodes import MIB, SMALL, backend, start
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 __all__ = ["backend", "start"]  # fixtures
 

@@ -9,7 +9,7 @@ from somac.cli import run_command
 from somart.core.values.file_references import ID_PREFIX
 from tests.runtime.http.drive_nodes import SMALL
 from tests.runtime.http.file_versions import failed_start, project, start
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 __all__ = ["project"]  # fixtures
 

@@ -16,7 +16,7 @@ from tests.runtime.http.drive_nodes import (
     backend,
     start,
 )
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 __all__ = ["backend", "start"]  # fixtures
 

@@ -10,7 +10,7 @@ from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
 from tests.backends.postgres.node_processes import NodeProcess
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

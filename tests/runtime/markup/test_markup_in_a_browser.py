@@ -8,9 +8,9 @@ import pytest
 
 from tests.runtime.markup.marked_programs import page
 from tests.runtime.markup.markup_samples import PIECES, SEED, TEMPLATE
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser, opened_browser
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 ROUNDS = 400
 SHAPES = """pages => pages.map(text => {
     const page = new DOMParser().parseFromString(text, 'text/html');

@@ -2,13 +2,12 @@
 
 import http.client
 import json
-import time
 from contextlib import closing
 from hashlib import md5
-from threading import Event
 
 from somart.core.jobs.job_admin import retry_jobs
 from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 from tests.system.model.laws.nodes import SourceNode
 
 SIZES = {"single": 1, "postgres": 2, "raft": 3}
@@ -16,10 +15,8 @@ PATIENCE_SECONDS = 60
 
 
 def wait_for(condition, describe, pause=0.05):
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, describe()
-        Event().wait(pause)
+    """Wait for `PATIENCE_SECONDS`, which a test that expects a timeout shortens."""
+    wait_until(condition, describe, PATIENCE_SECONDS, pause)
 
 
 def request(port, path, body=None, cookie=""):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import random
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 import trio
@@ -19,6 +20,7 @@ from somart.core.schema.deploy import Deploy
 from somart.core.schema.validation import Validation
 from somart.sim.trio_scheduler import deterministic_scheduling
 from tests.runtime.migrations.migration_programs import old_user, spec_of, strong
+from tests.support import waiting
 from tests.system.simulation.remote_database import RemoteDatabase
 from tests.system.simulation.remote_store import Network, RemoteStore
 
@@ -34,12 +36,7 @@ async def fill(app):
         await call(app, "put", f"u{number:02}", old_user(number))
 
 
-async def until(condition):
-    with trio.fail_after(60):
-        while True:
-            if condition():
-                return
-            await trio.sleep(0.05)
+until = partial(waiting.until, seconds=60, pause=0.05)
 
 
 class Node:

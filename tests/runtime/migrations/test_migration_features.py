@@ -14,11 +14,12 @@ from somart.core.migrations.runner import run_pending
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
 from tests.backends.stores.engine_hosts import of_three, on_postgres, run
 from tests.runtime.migrations.feature_shop import CENTS, TIMES, shop
 from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of, strong
 from tests.runtime.migrations.migration_steps import call, finish, opened, step, stored
+from tests.support.waiting import wait_until
 
 UNIQUE = "rows: Map<String, User> [persistent, unique(email)]"
 LOWER = "migrate 1 { convert rows(u: User) { { ...u, email: lowercase(u.email) } } }"
@@ -239,13 +240,13 @@ def test_a_job_a_backup_and_an_operators_fix_during_a_migration(tmp_path):
                 app.migrations.unwrap(transaction)
                 transaction.write(app.Shop.rows.table, "b", TableEntry("ten"))
         node.start()
-        until(lambda: 'cannot convert row "b"' in node.log, "the migration stops")
+        wait_until(lambda: 'cannot convert row "b"' in node.log, "the migration stops")
         node.wait_ready()
-        until(lambda: node.get("/one/d") in (600, {"result": 600}), "the waiting job has run")
+        wait_until(lambda: node.get("/one/d") in (600, {"result": 600}), "the waiting job has run")
         assert node.get("/__soma/state")["migrations"][0]["phase"] == "failed"
         assert run_command(["backup", node.bus, "-o", str(tmp_path / "backup")]) == 0
         assert run_command(["eval", f"localhost:{node.port}", "--write", 'rows.set("b", 7)']) == 0
-        until(lambda: "Shop: done" in node.log, "the migration continues")
+        wait_until(lambda: "Shop: done" in node.log, "the migration continues")
     assert run_command(["restore", str(tmp_path / "backup"), "--data", str(tmp_path / "new")]) == 0
     with pytest.raises(SomaError, match="too old"):
         opened(shop(CENTS), tmp_path / "new")

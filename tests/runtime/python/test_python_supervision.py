@@ -6,8 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import threading
-import time
 from pathlib import Path
 
 import pytest
@@ -19,6 +17,7 @@ from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import SomaError
 from somart.core.txn.cell import Cell
 from tests.runtime.python.python_programs import Open
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -31,16 +30,8 @@ def program(*handlers: str, mode: str = "") -> str:
     return f"cell A {{ {' '.join(lines)} }}"
 
 
-def wait_for(condition):
-    deadline = time.monotonic() + 30
-    while not (found := condition()):
-        assert time.monotonic() < deadline
-        threading.Event().wait(0.01)
-    return found
-
-
 async def until(condition):
-    await trio.to_thread.run_sync(wait_for, condition)
+    await trio.to_thread.run_sync(wait_until, condition)
 
 
 def is_alive(pid) -> bool:
@@ -149,7 +140,7 @@ def test_an_async_function_is_cancelled_at_its_timeout(open_program: Open, tmp_p
     app = open_program(program("hang(path: String)", mode=", timeout(200ms)"), ASYNC)
     with pytest.raises(SomaError, match="has no result"):
         app.call("A", "hang", [str(tmp_path / "cancelled")])
-    wait_for((tmp_path / "cancelled").exists)
+    wait_until((tmp_path / "cancelled").exists)
 
 
 # --- worker processes -----------------------------------------------------------------------------
@@ -244,7 +235,7 @@ def test_cancelling_a_job_kills_the_worker_and_its_children(open_program: Open, 
         assert not is_alive(pids.read_text().split()[0])
 
     trio.run(run)
-    wait_for(lambda: not any(map(is_alive, pids.read_text().split())))
+    wait_until(lambda: not any(map(is_alive, pids.read_text().split())))
 
 
 def test_workers_and_their_children_end_with_a_killed_node(tmp_path: Path) -> None:
@@ -254,10 +245,10 @@ def test_workers_and_their_children_end_with_a_killed_node(tmp_path: Path) -> No
     command = [sys.executable, "-m", "somac", "run", "app.cell", "family", str(pids)]
     with subprocess.Popen(command, cwd=tmp_path) as node:
         try:
-            wait_for(pids.exists)
+            wait_until(pids.exists)
         finally:
             node.kill()
-    wait_for(lambda: not any(map(is_alive, pids.read_text().split())))
+    wait_until(lambda: not any(map(is_alive, pids.read_text().split())))
 
 
 # --- deadlines and capacity -----------------------------------------------------------------------

@@ -14,6 +14,7 @@ from somart import std
 from somart.core.base import limits
 from somart.http_client.attempts import retry_after_ms
 from tests.runtime.std.http_provider import attempt_of, no_proxy, provider, serving
+from tests.support.waiting import until
 
 __all__ = ["no_proxy"]  # fixtures
 
@@ -26,11 +27,6 @@ BUILTINS = {
     "http_request": partial(std.http_request, "GET"),
 }
 every_builtin = pytest.mark.parametrize("call", BUILTINS.values(), ids=BUILTINS)
-
-
-async def until(condition):
-    while not condition():  # noqa: ASYNC110
-        await trio.sleep(0.005)
 
 
 @every_builtin

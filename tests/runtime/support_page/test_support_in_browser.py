@@ -10,9 +10,9 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
 from tests.runtime.support_page.helpdesk import Helpdesk
-from tests.support.browser import NEEDED, opened_browser
+from tests.support.browser import needs_browser
 
-pytestmark = [pytest.mark.slow, NEEDED]
+pytestmark = [pytest.mark.slow, needs_browser]
 
 
 @pytest.fixture(scope="module")
@@ -21,12 +21,6 @@ def desk(tmp_path_factory):
         desk.seed()
         desk.url = f"http://{desk.node.address}"
         yield desk
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with opened_browser() as browser:
-        yield browser
 
 
 @pytest.fixture

@@ -12,8 +12,9 @@ import jwt
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build, until
+from tests.backends.cluster.processes import Cluster, build
 from tests.support.programs import imported_package
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -97,7 +98,7 @@ def test_a_remembered_token_gives_only_its_own_rights_until_it_expires(node):
             assert [me(one).json()["user"] for one in (ann, bob)] == ["ann", "bob"]
             assert [me(one).status_code for one in (guest, ann[:-4])] == [403, 401]
             assert me(ann).headers["cache-control"] == "private, no-cache"
-        until(lambda: me(brief).status_code == 401, "the token has expired")
+        wait_until(lambda: me(brief).status_code == 401, "the token has expired")
 
 
 def test_an_asgi_response_has_only_declared_fields(node, client, tmp_path, monkeypatch):

@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.backends.cluster.processes import MANIFEST, Cluster, build, until
+from tests.backends.cluster.processes import MANIFEST, Cluster, build
 from tests.runtime.validation.generated_types import TypeGenerator
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -32,5 +33,5 @@ def test_another_node_returns_the_same_values(level, tmp_path):
         first, second = cluster.grow(), cluster.grow()
         for number, row in enumerate(rows):
             assert first.request("PUT", f"/rows/{number}", row).status == 200
-        until(lambda: len(second.get("/rows")) == len(rows), "all rows have arrived")
+        wait_until(lambda: len(second.get("/rows")) == len(rows), "all rows have arrived")
         assert second.get("/rows") == rows

@@ -11,7 +11,8 @@ from somac.cli import run_command
 from somart.core.executor.operator_actions import QUEUE
 from tests.runtime.workflows.workflow_programs import CELL
 from tests.runtime.workflows.workflow_trial import RESPONSE_SECONDS, Provider, call, run_on_backend
-from tests.support.postgres import needs_postgres, wait_until
+from tests.support.postgres import needs_postgres
+from tests.support.waiting import wait_until
 from tests.system.model.laws.deployment import Deployment, soma
 from tests.system.model.laws.service_program import Call
 

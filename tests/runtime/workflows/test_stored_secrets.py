@@ -13,7 +13,7 @@ from somart.cluster.strong.log_encryption import needs_encryption
 from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.testing import TestApp
 from tests.runtime.migrations.migration_programs import spec_of
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 from tests.system.model.laws.deployment import Deployment
 from tests.system.model.laws.service_program import Call
 

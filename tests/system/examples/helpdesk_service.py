@@ -15,7 +15,7 @@ import httpx
 
 from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.paths import ROOT
-from tests.support.postgres import wait_until
+from tests.support.waiting import wait_until
 
 FOLDER = ROOT / "examples" / "helpdesk"
 MAIN = FOLDER / "main.cell"

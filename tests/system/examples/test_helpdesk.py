@@ -11,8 +11,8 @@ from schemathesis.cli import schemathesis
 
 from somac.cli import run_command
 from tests.support.ports import free_port
-from tests.support.postgres import wait_until
 from tests.support.soak_cases import ci_keeps
+from tests.support.waiting import wait_until
 from tests.system.examples.helpdesk_service import (
     DECLINED_SEATS,
     FOLDER,

@@ -25,9 +25,9 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.std.times import clock
 from somart.postgres.database_node import DatabaseNode, DatabaseSettings
 from somart.postgres.store.commits.feed import DatabaseClock
-from tests.backends.etcd.etcd_apps import until
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.support.postgres import PostgresServer, database_name, url_of
+from tests.support.waiting import until
 from tests.system.model.history_recorder import DIED, DOWN, play
 from tests.system.model.scenario_generator import Scenario
 from tests.system.model.simulated_cluster import SETTLE_SECONDS
