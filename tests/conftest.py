@@ -17,7 +17,12 @@ from tests.support.postgres import database_url, postgres_server, shard_urls
 
 __all__ = ["database_url", "own_network", "postgres_server", "shard_urls"]
 
-pytest_plugins = ["tests.support.browser", "tests.support.required", "tests.support.selection"]
+pytest_plugins = [
+    "tests.support.browser",
+    "tests.support.commands",
+    "tests.support.required",
+    "tests.support.selection",
+]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no

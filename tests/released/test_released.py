@@ -10,11 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.recordings import (
-    PROGRAMS,
-    VERSIONS,
-    succeeds,
-)
+from tests.released.recordings import PROGRAMS, VERSIONS, succeeds
 from tests.support.postgres import needs_postgres
 from tests.support.soak_cases import ci_keeps
 

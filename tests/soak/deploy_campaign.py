@@ -13,7 +13,6 @@ import math
 import random
 import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -22,6 +21,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from tests.soak.deploy_programs import CHANGES, CUSTOMERS, Shop
+from tests.support.commands import SOMA, run_soma
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
@@ -29,7 +29,6 @@ from tests.support.waiting import wait_until
 BACKENDS = {"postgres": 1, "shards": 2, "raft": 0}
 """The number of databases of each."""
 OUTCOMES = ("completed", "withdrawn", "crashed")
-SOMA = (sys.executable, "-m", "somac")
 CLIENTS, PAGE, PATIENCE = 3, 1000, 900
 GRACE, PAUSE, RECONNECTING, LONGEST_TICK = 8, 5, 3, 15
 """In seconds. A pause includes the time for reconnecting."""
@@ -156,9 +155,7 @@ class Campaign:
         return [*soma, "serve", name]
 
     def soma(self, *words):
-        done = subprocess.run([*SOMA, *words], cwd=self.folder, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        return run_soma(*words, cwd=self.folder, timeout=None).check().out
 
     def start(self, command, port=None):
         port = port or free_port()

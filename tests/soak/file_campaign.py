@@ -18,6 +18,8 @@ from pathlib import Path
 
 from somart.core.txn.slots.file_store import CHUNK_BYTES, CHUNKS
 from tests.backends.postgres.node_processes import NodeProcess
+from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
 
@@ -126,8 +128,8 @@ class Campaign:
     def _chunks(self):
         node = self._node
         source = self._url or "127.0.0.1:" + node.wait_for_log(r"bus: listening on \S*:(\d+)")[1]
-        command = [sys.executable, "-m", "somac", "backup", source, "-o", "backup"]
-        subprocess.run(command, cwd=node.directory, check=True, stdout=subprocess.DEVNULL)
+        command = [*SOMA, "backup", source, "-o", "backup"]
+        forked.run(command, cwd=node.directory, check=True, stdout=subprocess.DEVNULL)
         with (node.directory / "backup").open("rb") as backup:
             (node.directory / "backup").unlink()
             tables = json.loads(next(backup))["tables"]

@@ -19,6 +19,7 @@ from pygls.lsp.client import LanguageClient
 
 from somart.core.base.editions import LATEST
 from tests.compiler.lsp.random_edits import EXAMPLES, edit
+from tests.support.commands import SOMA
 
 STUDIED_EACH = 25
 
@@ -44,7 +45,7 @@ async def session(edits: int, rng: Random, uri: str) -> None:
     client = LanguageClient("soak", "1")
     published: list[lsp.PublishDiagnosticsParams] = []
     client.feature(lsp.TEXT_DOCUMENT_PUBLISH_DIAGNOSTICS)(lambda said: published.append(said))
-    await client.start_io(sys.executable, "-m", "somac", "lsp")
+    await client.start_io(*SOMA, "lsp")
     await client.initialize_async(lsp.InitializeParams(capabilities=lsp.ClientCapabilities()))
     client.initialized(lsp.InitializedParams())
     text, document = "", lsp.TextDocumentIdentifier(uri)

@@ -27,6 +27,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from tests.support.commands import SOMA
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -83,7 +84,7 @@ class Node:
         words = ["-p", str(self.port), "--data", str(self.data), "--node-id", name, "--quiet"]
         if seed is not None:
             words += ["--join", f"127.0.0.1:{seed.port + BUS_ABOVE_HTTP}"]
-        command = [sys.executable, "-m", "somac", "serve", str(folder / "big.cell"), *words]
+        command = [*SOMA, "serve", str(folder / "big.cell"), *words]
         with (folder / f"{name}.log").open("wb") as log:
             self.process = subprocess.Popen(command, stderr=log)
         self.line = Line(self.port)

@@ -31,6 +31,8 @@ from typing import Any
 
 from tests.backends.cluster.processes import PACKAGE, Node
 from tests.soak.conduit_versions import versions
+from tests.support import forked
+from tests.support.commands import SOMA, run_soma
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
@@ -50,8 +52,8 @@ LOGIN = {"user": {"email": "ann@example.org", "password": "tea with milk"}}
 
 
 def launch(*words: object) -> subprocess.Popen[str]:
-    return subprocess.Popen(
-        [sys.executable, "-m", "somac", *map(str, words)],
+    return forked.Popen(
+        [*SOMA, *map(str, words)],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -59,10 +61,8 @@ def launch(*words: object) -> subprocess.Popen[str]:
     )
 
 
-def soma(*words: object) -> None:
-    command = launch(*words)
-    output = command.communicate(timeout=PATIENCE)[0]
-    assert command.returncode == 0, output
+def operate(*words: object) -> None:
+    run_soma(*words, env=os.environ | ENVIRONMENT, timeout=PATIENCE).check()
 
 
 def build_versions(folder: Path) -> dict[str, Path]:
@@ -74,7 +74,7 @@ def build_versions(folder: Path) -> dict[str, Path]:
             path.write_text(text)
         built[title] = folder / f"v{number}" / "dist"
         main = folder / f"v{number}" / "main.cell"
-        soma("build", main, "-o", built[title], "--runtime", "shared", "--package", PACKAGE)
+        operate("build", main, "-o", built[title], "--runtime", "shared", "--package", PACKAGE)
     return built
 
 
@@ -287,18 +287,18 @@ class Campaign:
     def restore(self) -> None:
         """Replace all data by a backup, and kill a node that may be building its indexes."""
         backup = self.folder / "backup"
-        soma("backup", *self.address[-2:], "-o", backup)
+        operate("backup", *self.address[-2:], "-o", backup)
         for node in self.nodes:
             node.kill()
             node.process = None
             shutil.rmtree(node.data, ignore_errors=True)
         if self.server is None:
-            soma("restore", backup, "--data", self.nodes[0].data)
+            operate("restore", backup, "--data", self.nodes[0].data)
         else:
             self.url = self.nodes[0].environment["SOMA_DATABASE_URL"] = (
                 self.server.create_database()
             )
-            soma("restore", backup, "--database", self.url)
+            operate("restore", backup, "--database", self.url)
         for node in self.nodes:
             self.start(node, node.package)
         self.crash(self.nodes[0])
@@ -310,7 +310,7 @@ class Campaign:
         self.crash(self.nodes[0])
         running.communicate(timeout=PATIENCE)
         if running.returncode:
-            soma(*command)
+            operate(*command)
         outcome = "failed and was repeated" if running.returncode else "succeeded"
         print(f"  killed n0 in soma {command[0]}, which {outcome}", flush=True)
 
@@ -320,7 +320,7 @@ class Campaign:
 
     def change_ann(self, code: str) -> None:
         find = 'let ann = first(users.values |> filter(u => u.username == "ann"))\n'
-        soma("eval", *self.address, "--write", find + code)
+        operate("eval", *self.address, "--write", find + code)
 
     def fix(self) -> None:
         self.operator.request("POST", "/api/users/login", LOGIN)
@@ -353,7 +353,7 @@ class Campaign:
         assert not has_begun()
         assert self.files_with(LOGIN["user"]["email"])
         self.change_ann("users.delete(ann.id) hashes.delete(ann.id)")
-        soma("eval", *self.address, "--write", "--cell", "Articles", f"forget({ANN})")
+        operate("eval", *self.address, "--write", "--cell", "Articles", f"forget({ANN})")
         self.interrupted(has_begun, "purge", *self.address)
         assert not (found := self.files_with(LOGIN["user"]["email"])), found
         assert self.operator.request("GET", f"/flags/{ANN}") is False

@@ -23,6 +23,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from tests.backends.cluster.machines import Network, full, small_disk
+from tests.support.commands import run_soma
 from tests.support.paths import ROOT
 from tests.support.postgres import PostgresServer
 from tests.support.sentry_receiver import TRACKING, SentryReceiver
@@ -85,11 +86,6 @@ class _ProviderRequest(BaseHTTPRequestHandler):
         pass
 
 
-def soma(folder, *words):
-    command = [sys.executable, "-m", "somac", *words]
-    return subprocess.run(command, cwd=folder, check=True, stdout=subprocess.PIPE, text=True).stdout
-
-
 def build(folder):
     """Build the help desk with the drill's cell, write its alerts, and return an operator's key."""
     shutil.copytree(ROOT / "examples" / "helpdesk", folder)
@@ -103,9 +99,13 @@ def build(folder):
     ]
     for name, old, new in edits:
         (folder / name).write_text((folder / name).read_text().replace(old, new))
-    key = soma(folder, "auth", "new", "on-call", "--role", "operator", "--keys", "api.keys")
-    soma(folder, "build", "-o", "dist")
-    soma(folder, "deploy", "docker", "--extras")
+    key = (
+        run_soma("auth", "new", "on-call", "--role", "operator", "--keys", "api.keys", cwd=folder)
+        .check()
+        .out
+    )
+    run_soma("build", "-o", "dist", cwd=folder, timeout=None).check()
+    run_soma("deploy", "docker", "--extras", cwd=folder).check()
     return key.strip()
 
 

@@ -12,7 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from tests.soak.deploy_campaign import SOMA, request
+from tests.soak.deploy_campaign import request
+from tests.support.commands import SOMA
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.durations import Recorder, read_durations, slow_cases
 
-SLOW_FIXTURES = {"postgres_server", "run_module"}
+SLOW_FIXTURES = {"postgres_server", "run_pytest", "soma"}
 """A test that uses one of these is slow without a mark."""
 
 

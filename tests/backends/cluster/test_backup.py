@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import json
 import shutil
-import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -22,6 +21,7 @@ from somart.core.errors import SomaError
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
 from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support import forked
 from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
@@ -268,7 +268,7 @@ def test_an_interrupted_restore_is_reported_and_can_be_repeated(
     if exists:
         folder.mkdir()
     command = [sys.executable, "-c", KILLED, str(written), str(folder)]
-    assert subprocess.run(command, timeout=60, check=False).returncode == 9
+    assert forked.run(command, timeout=60, check=False).returncode == 9
     with pytest.raises(
         SomaError, match="contains an incomplete restore: run `soma restore FILE --data"
     ):

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import socket
-import subprocess
-import sys
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -14,7 +12,7 @@ import pytest
 from somart.core.protocols.wire.cluster_options import TlsFiles
 from tests.backends.cluster.processes import Cluster
 from tests.backends.cluster_unit.authority import Authority
-from tests.support import forked
+from tests.support.commands import run_soma
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -45,10 +43,10 @@ def test_a_peer_with_a_wrong_secret_has_no_access(cluster: MakeCluster, tmp_path
     assert stranger.observe_change() == {"stranger": "alive"}
     stranger.stop()
 
-    without = somac("cluster", "status", one.bus)
-    assert without.returncode == 1
-    assert "n1" not in without.stdout + without.stderr.replace(one.bus, "")
-    assert somac("cluster", "status", one.bus, "--secret-file", ours).returncode == 0
+    without = run_soma("cluster", "status", one.bus)
+    assert without.code == 1
+    assert "n1" not in without.out + without.err.replace(one.bus, "")
+    assert run_soma("cluster", "status", one.bus, "--secret-file", ours).code == 0
 
 
 def options(files: TlsFiles) -> list[str]:
@@ -95,17 +93,12 @@ def test_a_peer_with_an_untrusted_certificate_has_no_access(
 
     asked = ("cluster", "status", one.bus)
     for given in ((), options(foreign), options(forged)):
-        refused = somac(*asked, *given)
-        assert (refused.returncode, refused.stdout) == (1, "")
-        assert "n2" not in refused.stderr
-    shown = somac(*asked, *options(ours.node("client")))
-    assert shown.returncode == 0, shown.stderr
-    assert "n2" in shown.stdout
-
-
-def somac(*words: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "somac", *words]
-    return forked.run(command, capture_output=True, text=True, timeout=30)
+        refused = run_soma(*asked, *given)
+        assert (refused.code, refused.out) == (1, "")
+        assert "n2" not in refused.err
+    shown = run_soma(*asked, *options(ours.node("client")))
+    assert shown.code == 0, shown.err
+    assert "n2" in shown.out
 
 
 @pytest.mark.usefixtures("own_network")

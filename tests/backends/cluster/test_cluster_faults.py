@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import random
 import secrets
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -16,7 +15,7 @@ import pytest
 
 from tests.backends.cluster.machines import Network, run
 from tests.backends.cluster.processes import Cluster, Node
-from tests.support import forked
+from tests.support.commands import run_soma
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
 
@@ -80,10 +79,9 @@ def spread(nodes: Cluster, network: Network, tmp_path: Path) -> list[Node]:
 def status(node: Node, secret: Path) -> dict[str, Any]:
     """Return the output of `soma cluster status`; the dashboard is only served locally."""
     words = ["cluster", "status", node.bus, "--json", "--secret-file", str(secret)]
-    command = [sys.executable, "-m", "somac", *words]
-    done = forked.run(command, capture_output=True, text=True, timeout=30)
-    assert done.returncode == 0, done.stderr
-    found: dict[str, Any] = json.loads(done.stdout)
+    done = run_soma(*words)
+    assert done.code == 0, done.err
+    found: dict[str, Any] = json.loads(done.out)
     return found
 
 

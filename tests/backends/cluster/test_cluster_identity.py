@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -13,18 +11,13 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.processes import Answer, Cluster, Node, build
-from tests.support import forked
+from tests.support.commands import run_soma
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[[str], Cluster]
-
-
-def somac(*words: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "somac", *words]
-    return forked.run(command, capture_output=True, text=True, timeout=30)
 
 
 def look(node: Node, key: str) -> object:
@@ -56,9 +49,9 @@ def test_an_address_can_be_reused_by_another_cluster(
     assert (look(new, "who"), look(other, "who")) == (2, 2)
     if consistency == "eventual":
         assert look(one, "who") == 1
-    shown = somac("cluster", "status", new.bus)
-    assert f"cluster {names[1]}\n" in shown.stdout
-    assert json.loads(somac("cluster", "status", new.bus, "--json").stdout)["cluster"] == names[1]
+    shown = run_soma("cluster", "status", new.bus)
+    assert f"cluster {names[1]}\n" in shown.out
+    assert json.loads(run_soma("cluster", "status", new.bus, "--json").out)["cluster"] == names[1]
 
 
 def test_a_node_that_has_not_joined_yet_serves_no_requests(
@@ -178,11 +171,11 @@ def test_a_restored_cluster_rejects_nodes_of_the_old_one(
     one, old = nodes.of(2)
     assert one.request("POST", "/put/a/1").status == 200
     file = tmp_path / "backup"
-    assert somac("backup", one.bus, "-o", str(file)).returncode == 0
+    assert run_soma("backup", one.bus, "-o", str(file)).code == 0
     one.kill()
     assert old.stop() == 0
     new = nodes.add(name="new")
-    assert somac("restore", str(file), "--data", str(new.data)).returncode == 0
+    assert run_soma("restore", str(file), "--data", str(new.data)).code == 0
     new.start()
     new.wait_ready()
     assert look(new, "a") == 1

@@ -5,24 +5,17 @@ from __future__ import annotations
 import json
 import re
 import signal
-import subprocess
-import sys
 from collections.abc import Callable
 
 import pytest
 
 from tests.backends.cluster.processes import Cluster, Node
-from tests.support import forked
+from tests.support.commands import run_soma
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[[str], Cluster]
-
-
-def somac(*words: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "somac", *words]
-    return forked.run(command, capture_output=True, text=True, timeout=30)
 
 
 def look(node: Node, key: str) -> object:
@@ -50,18 +43,18 @@ def test_two_nodes_share_writes_and_membership(cluster: MakeCluster) -> None:
     assert [member["status"] for member in state["nodes"]] == ["alive", "alive"]
     assert state["verdict"]["text"] == "Serving requests. All 2 nodes are up."
 
-    shown = somac("cluster", "status", one.bus)
-    assert shown.returncode == 0
-    assert re.search(r"^n2 +alive +localhost:\d+ +ready", shown.stdout, re.M), shown.stdout
-    as_json = somac("cluster", "status", f"localhost:{one.port}", "--json")
-    assert json.loads(as_json.stdout)["node"] == "n1"
+    shown = run_soma("cluster", "status", one.bus)
+    assert shown.code == 0
+    assert re.search(r"^n2 +alive +localhost:\d+ +ready", shown.out, re.M), shown.out
+    as_json = run_soma("cluster", "status", f"localhost:{one.port}", "--json")
+    assert json.loads(as_json.out)["node"] == "n1"
 
-    refused = somac("cluster", "remove", one.bus, "n2")
-    assert refused.returncode == 1
-    assert "'n2' is alive" in refused.stderr
+    refused = run_soma("cluster", "remove", one.bus, "n2")
+    assert refused.code == 1
+    assert "'n2' is alive" in refused.err
     assert two.stop() == 0
     wait_until(lambda: one.observe_change()["n2"] == "left", "n2 has left")
-    assert somac("cluster", "remove", one.bus, "n2").returncode == 0
+    assert run_soma("cluster", "remove", one.bus, "n2").code == 0
     assert one.observe_change() == {"n1": "alive"}
 
 
@@ -184,8 +177,8 @@ def test_a_node_leaves_permanently(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two, _ = nodes.of(3)
     two.request("POST", "/put/last/9")
-    told = somac("cluster", "leave", two.bus)
-    assert told.returncode == 0, told.stderr
+    told = run_soma("cluster", "leave", two.bus)
+    assert told.code == 0, told.err
     assert two.process is not None
     assert two.process.wait(timeout=60) == 0
     wait_until(lambda: one.observe_change().keys() == {"n1", "n3"}, "n2 is no member any more")

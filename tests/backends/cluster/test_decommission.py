@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.backends.cluster.processes import Cluster, Node
-from tests.support import forked
+from tests.support.commands import Done, run_soma
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -18,9 +16,8 @@ pytestmark = pytest.mark.slow
 MakeCluster = Callable[[str], Cluster]
 
 
-def leave(node: Node) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "somac", "cluster", "leave", node.bus]
-    return forked.run(command, capture_output=True, text=True, timeout=120)
+def leave(node: Node) -> Done:
+    return run_soma("cluster", "leave", node.bus)
 
 
 def voters(node: Node) -> list[str]:
@@ -42,7 +39,7 @@ def test_a_cluster_shrinks_from_three_nodes_to_one(cluster: MakeCluster) -> None
         leader = nodes[0].status()["leader"]
         gone = next(node for node in nodes if node.name == leader)
         told = leave(gone)
-        assert (told.returncode, told.stdout) == (
+        assert (told.code, told.out) == (
             0,
             f"'{leader}' has left the cluster permanently\n",
         )
@@ -55,8 +52,8 @@ def test_a_cluster_shrinks_from_three_nodes_to_one(cluster: MakeCluster) -> None
             assert voters(node) == sorted(one.name for one in nodes)
     last = nodes[0]
     refused = leave(last)
-    assert refused.returncode == 1
-    assert "it is the only live member" in refused.stderr
+    assert refused.code == 1
+    assert "it is the only live member" in refused.err
     last.kill()
     last.start()
     last.wait_ready()
@@ -68,7 +65,7 @@ def test_the_last_two_nodes_cannot_both_leave(cluster: MakeCluster) -> None:
     wait_until(lambda: voters(nodes[0]) == ["n1", "n2"], "both vote")
     with ThreadPoolExecutor(2) as pool:
         told = list(pool.map(leave, nodes))
-    assert sorted(one.returncode for one in told) == [0, 1], told
-    stays = nodes[[one.returncode for one in told].index(1)]
+    assert sorted(one.code for one in told) == [0, 1], told
+    stays = nodes[[one.code for one in told].index(1)]
     wait_until(lambda: stays.request("POST", "/put/a/5").status == 200, "it goes on")
     assert voters(stays) == [stays.name]

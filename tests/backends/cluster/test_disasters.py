@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -13,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.processes import Cluster, Node
-from tests.support import forked
+from tests.support.commands import Done, run_soma
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -29,12 +27,11 @@ def commands(title: str) -> list[str]:
     return str(body).splitlines()
 
 
-def somac(line: str, **replaced: str) -> subprocess.CompletedProcess[str]:
+def run_documented(line: str, **replaced: str) -> Done:
     """Runs a `soma` command of the page, with the places of the test."""
     words = [replaced.get(re.sub(r"\W", "_", word), word) for word in shlex.split(line)]
     assert words[0] == "soma"
-    command = [sys.executable, "-m", "somac", *words[1:]]
-    return forked.run(command, capture_output=True, text=True, timeout=120)
+    return run_soma(*words[1:])
 
 
 def options(line: str, *known: str) -> list[str]:
@@ -59,8 +56,8 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     )
     status, asking, doing = commands("recover")
     place = {"n1_8080": one.bus}
-    early = somac(doing, **place)
-    assert (early.returncode, "which is a majority" in early.stderr) == (1, True), early.stderr
+    early = run_documented(doing, **place)
+    assert (early.code, "which is a majority" in early.err) == (1, True), early.err
     before = one.status()["cluster"]
     two.kill()
     lost.kill()
@@ -68,19 +65,19 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     wait_until(
         lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead"
     )
-    shown = somac(status, **place).stdout.splitlines()[0]
+    shown = run_documented(status, **place).out.splitlines()[0]
     assert shown == "1 of 3: rejecting writes, no quorum"
-    saved = somac(f"soma backup {one.bus} -o {one.data.parent / 'outage.json'}")
-    assert (saved.returncode, "may lack the latest writes" in saved.stderr) == (0, True)
-    asked = somac(asking, **place)
-    assert asked.returncode == 1
-    assert doing.partition("--lost")[2] in asked.stderr
+    saved = run_documented(f"soma backup {one.bus} -o {one.data.parent / 'outage.json'}")
+    assert (saved.code, "may lack the latest writes" in saved.err) == (0, True)
+    asked = run_documented(asking, **place)
+    assert asked.code == 1
+    assert doing.partition("--lost")[2] in asked.err
     assert one.status()["cluster"] == before
-    half = somac(doing.rpartition(" --lost")[0], **place)
-    assert (half.returncode, one.status()["cluster"]) == (1, before)
+    half = run_documented(doing.rpartition(" --lost")[0], **place)
+    assert (half.code, one.status()["cluster"]) == (1, before)
 
-    done = somac(doing, **place)
-    assert done.returncode == 0, done.stderr
+    done = run_documented(doing, **place)
+    assert done.code == 0, done.err
     wait_until(lambda: "starting a new cluster with" in one.log, "n1 says so")
     one.wait_ready()
     assert one.status()["cluster"] != before
@@ -127,8 +124,8 @@ def test_a_node_without_a_majority_names_the_members_and_the_remedies(cluster: M
     wait_until(
         lambda: first.observe_change()["n2"] != "alive" and is_reported(), "n1 misses n2 again"
     )
-    assert "repeat the command with --lost n2" in somac(command).stderr
-    assert somac(f"{command} --lost n2").returncode == 0
+    assert "repeat the command with --lost n2" in run_documented(command).err
+    assert run_documented(f"{command} --lost n2").code == 0
     wait_until(lambda: "starting a new cluster with" in first.log, "n1 restarts")
     first.wait_ready()
 
@@ -137,7 +134,10 @@ def test_a_damaged_node_is_rebuilt_by_the_others(cluster: MakeCluster) -> None:
     nodes = cluster("strong")
     one, two, _ = three(nodes)
     assert one.request("POST", "/put/pen/3").status == 200
-    assert "every node stores all strong memory" in somac(f"soma cluster status {two.bus}").stdout
+    assert (
+        "every node stores all strong memory"
+        in run_documented(f"soma cluster status {two.bus}").out
+    )
     two.stop()
     file = two.data / "soma.db"
     file.write_bytes(b"x" * file.stat().st_size)
@@ -159,18 +159,18 @@ def test_missing_data_is_restored_from_a_backup(cluster: MakeCluster, tmp_path: 
     one = nodes.grow()
     assert one.request("POST", "/put/lost/7").status == 200
     backup = tmp_path / "monday.json"
-    assert somac(f"soma backup {one.bus} -o {backup}").returncode == 0
+    assert run_documented(f"soma backup {one.bus} -o {backup}").code == 0
     assert one.request("POST", "/drop/lost").status == 200
     assert one.request("POST", "/put/after/1").status == 200
     restore, serve, look, put_back = commands("put-back")
     beside = nodes.add(name="monday")
-    done = somac(restore, monday_json=str(backup), monday=str(beside.data))
-    assert done.returncode == 0, done.stderr
+    done = run_documented(restore, monday_json=str(backup), monday=str(beside.data))
+    assert done.code == 0, done.err
     assert options(serve, "-p", "--data") == []
     beside.start()
     beside.wait_ready()
-    assert somac(look, localhost_8110=beside.bus).stdout == "7\n"
-    assert somac(put_back, localhost_8080=one.bus).returncode == 0
+    assert run_documented(look, localhost_8110=beside.bus).out == "7\n"
+    assert run_documented(put_back, localhost_8080=one.bus).code == 0
     assert one.get("/look/lost")["result"] == 7
     assert set(one.get("/all")) == {"lost", "after"}
     assert beside.observe_change().keys() == {"monday"}

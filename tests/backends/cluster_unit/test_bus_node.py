@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-import sys
 import threading
 import urllib.request
 from collections.abc import Iterator
@@ -15,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import forked
+from tests.support.commands import SOMA
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,7 @@ class Process:
 
     def __init__(self, command: list[str], folder: Path, out: bool = False) -> None:
         self.process = forked.Popen(
-            [sys.executable, "-m", "somac", *command],
+            [*SOMA, *command],
             cwd=folder,
             stdout=subprocess.PIPE if out else subprocess.DEVNULL,
             stderr=subprocess.DEVNULL if out else subprocess.PIPE,
@@ -164,7 +164,7 @@ def test_a_secret_admits_authenticated_peers(tmp_path: Path) -> None:
         assert safe.process.line("bus: listening") == f"bus: listening on :{safe.bus}"
         address = f"127.0.0.1:{safe.bus}"
         refused = forked.run(
-            [sys.executable, "-m", "somac", "bus", "tail", address],
+            [*SOMA, "bus", "tail", address],
             capture_output=True,
             text=True,
             timeout=WAIT_SECONDS,
@@ -181,7 +181,7 @@ def test_a_secret_admits_authenticated_peers(tmp_path: Path) -> None:
 def test_a_node_with_seeds_does_not_start_unprotected(tmp_path: Path) -> None:
     scaled = PROGRAM.replace("memory", "scale { replicas: 3 consistency: eventual }\n    memory")
     (tmp_path / "app.cell").write_text(scaled)
-    words = [sys.executable, "-m", "somac", "serve", "app.cell", "-p", "0", "--host", "0.0.0.0"]
+    words = [*SOMA, "serve", "app.cell", "-p", "0", "--host", "0.0.0.0"]
     words += ["--join", "127.0.0.1:9000"]
     done = forked.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 1

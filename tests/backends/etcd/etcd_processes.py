@@ -8,11 +8,12 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import threading
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+
+from tests.support.commands import SOMA
 
 _PAUSE = threading.Event()  # never set
 
@@ -31,7 +32,7 @@ class Served:
 
     def __init__(self, folder: Path, name: str, endpoints: tuple[str, ...], *options: str) -> None:
         self._log = folder / f"{name}.log"
-        command = ["timeout", "-k", "1", "60", sys.executable, "-m", "somac", "serve", "app.cell"]
+        command = ["timeout", "-k", "1", "60", *SOMA, "serve", "app.cell"]
         command += ["-p", "0", "--data", name, "--node-id", name, *options]
         environment = {**os.environ, "SOMA_ETCD_ENDPOINTS": ",".join(endpoints)}
         with self._log.open("wb") as log:

@@ -6,7 +6,6 @@ import os
 import random
 import signal
 import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -28,6 +27,7 @@ from tests.backends.postgres.database_faults import (
 )
 from tests.backends.postgres.faulty_proxy import Link, Proxy
 from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.postgres import PostgresServer, database_name, url_of
 from tests.support.waiting import wait_until
 
@@ -102,7 +102,7 @@ class ShardedDeployment:
 
     @contextmanager
     def _resharding(self, option: str, url: str) -> Iterator[subprocess.Popen[str]]:
-        command = [sys.executable, "-m", "somac", "reshard", option, url]
+        command = [*SOMA, "reshard", option, url]
         urls = " ".join([*self.urls, url] if option == "--drain" else self.urls)
         with forked.Popen(
             command,

@@ -6,7 +6,6 @@ import json
 import os
 import pty
 import subprocess
-import sys
 import tarfile
 import time
 from pathlib import Path
@@ -14,12 +13,13 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from somac.cli import run_command
 from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
 from somart.postgres.store.administration.conversion import StoredRow, due_row, served_row
 from tests.backends.cluster.processes import MANIFEST, Cluster, build
+from tests.support import forked
+from tests.support.commands import SOMA, soma_exit_code
 from tests.support.paths import TESTS
 from tests.support.postgres import PASSWORD
 from tests.support.soak_cases import ci_keeps
@@ -89,10 +89,6 @@ def _no_database_in_the_environment(monkeypatch):
     monkeypatch.delenv(VARIABLE, raising=False)
 
 
-def soma(*words):
-    return run_command([str(word) for word in words])
-
-
 def query(url, statement):
     with psycopg.connect(url) as connection:
         return connection.execute(statement).fetchall()
@@ -113,7 +109,7 @@ def started(cluster, *options, **settings):
 
 def jobs_of(node, capsys, *options):
     capsys.readouterr()
-    assert soma("calls", "list", f"127.0.0.1:{node.port}", "--json", *options) == 0
+    assert soma_exit_code("calls", "list", f"127.0.0.1:{node.port}", "--json", *options) == 0
     return [(job["key"], job["due"]) for job in json.loads(capsys.readouterr().out)["calls"]]
 
 
@@ -160,11 +156,12 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
         ids = [post(first, f"/note/{n}", Idempotency_Key=f"k{n}") for n in range(12)]
         state, jobs = state_of(first), jobs_of(first, capsys)
         wait_until(
-            lambda: not soma("backup", first.bus, "-o", file) and has_both_timers(file), "timers"
+            lambda: not soma_exit_code("backup", first.bus, "-o", file) and has_both_timers(file),
+            "timers",
         )
         ids.append(post(first, "/note/lost"))
     rewrite(file, make_monthly_overdue)
-    assert soma("restore", file, "--database", database_url, "--key-file", key) == 0
+    assert soma_exit_code("restore", file, "--database", database_url, "--key-file", key) == 0
 
     with Cluster(package, tmp_path / "on postgres") as cluster:
         node = started(cluster, "--key-file", key, environment={VARIABLE: database_url})
@@ -176,12 +173,14 @@ def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, caps
         ids.append(post(node, "/note/later", Idempotency_Key="later"))
         state = state_of(node)
         assert state[0]["logs"][1][-1] == "later"
-        assert soma("backup", "--database", database_url, "--key-file", key, "-o", file) == 0
+        assert (
+            soma_exit_code("backup", "--database", database_url, "--key-file", key, "-o", file) == 0
+        )
         ids.append(post(node, "/note/lost"))
     rewrite(file, make_monthly_overdue)
 
     with Cluster(package, tmp_path / "after") as cluster:
-        assert soma("restore", file, "--data", cluster.folder / "n1" / "data") == 0
+        assert soma_exit_code("restore", file, "--data", cluster.folder / "n1" / "data") == 0
         nodes = start_cluster(cluster, key.read_bytes(), 2 if kind == "eventual" else 1)
         wait_until(lambda: state_of(nodes[-1]) == state, "the last node has everything")
         assert jobs_of(nodes[0], capsys) == jobs
@@ -212,8 +211,10 @@ def test_backups_and_dumps_copy_a_database(tmp_path, database_url, postgres_serv
         node = started(cluster, "--key-file", key, environment={VARIABLE: database_url})
         used = [post(node, path) for path in ("/fill", "/change", "/note/a")][-1]
         state = state_of(node)
-        assert soma("backup", "--database", database_url, "--key-file", key, "-o", file) == 0
-        assert soma("restore", file, "--database", restored, "--key-file", key) == 0
+        assert (
+            soma_exit_code("backup", "--database", database_url, "--key-file", key, "-o", file) == 0
+        )
+        assert soma_exit_code("restore", file, "--database", restored, "--key-file", key) == 0
         programs = postgres_server.programs
         dump = subprocess.check_output([programs / "pg_dump", database_url], timeout=60)
         psql = [programs / "psql", "--quiet", "--set=ON_ERROR_STOP=1", dumped]
@@ -234,9 +235,9 @@ def test_a_backup_of_a_released_version_restores(tmp_path, database_url):
         for name in ("three.backup", "three-stopped/n1/soma.key"):
             (tmp_path / Path(name).name).write_bytes(archive.extractfile(f"./{name}").read())
     program = RELEASED / "programs" / "three"
-    assert soma("restore", tmp_path / "three.backup", "--database", database_url) == 0
+    assert soma_exit_code("restore", tmp_path / "three.backup", "--database", database_url) == 0
     command = ["build", program / "app.cell", "-o", tmp_path / "dist", "--package", "nodes"]
-    assert soma(*command, "--runtime", "shared") == 0
+    assert soma_exit_code(*command, "--runtime", "shared") == 0
     environment = {VARIABLE: database_url, "RELEASED_SESSIONS": "x" * 32}
     with Cluster(tmp_path / "dist", tmp_path) as cluster:
         node = started(cluster, "--key-file", tmp_path / "soma.key", environment=environment)
@@ -269,7 +270,7 @@ def embedded(tmp_path_factory):
         for path in ("/fill", "/change", "/note/a"):
             post(node, path)
         (folder / "state").write_text(json.dumps(state_of(node)))
-        assert soma("backup", node.bus, "-o", folder / "backup") == 0
+        assert soma_exit_code("backup", node.bus, "-o", folder / "backup") == 0
         (node.data / "soma.key").rename(folder / "soma.key")
     return folder
 
@@ -279,10 +280,10 @@ def test_a_move_to_postgres_keeps_local_slots_on_one_node(
 ):
     monkeypatch.setenv(VARIABLE, database_url)
     monkeypatch.setenv("SOMA_KEY_FILE", str(embedded / "soma.key"))
-    assert soma("restore", embedded / "backup", "--data", tmp_path / "n1" / "data") == 0
+    assert soma_exit_code("restore", embedded / "backup", "--data", tmp_path / "n1" / "data") == 0
     assert query(database_url, "select to_regnamespace('soma')") == [(None,)]
     capsys.readouterr()
-    assert soma("restore", embedded / "backup") == 0
+    assert soma_exit_code("restore", embedded / "backup") == 0
     said = capsys.readouterr()
     (warning,) = said.err.splitlines()
     assert "Shop.mine (1 rows)" in warning
@@ -304,7 +305,7 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
     good, key, bad = embedded / "backup", embedded / "soma.key", tmp_path / "bad"
 
     def error_of(file, *options):
-        assert soma("restore", file, "--database", database_url, *options) == 1
+        assert soma_exit_code("restore", file, "--database", database_url, *options) == 1
         return capsys.readouterr().err
 
     assert "'Shop.secrets' must be encrypted again: name the key with --key-file" in error_of(good)
@@ -316,7 +317,7 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
     rewrite(bad, lengthen_a_key)
     assert "éé…' of 'Shop.items' has 1026 bytes" in error_of(bad, "--key-file", key)
     assert query(database_url, "select to_regnamespace('soma')") == [(None,)]
-    assert soma("restore", good, "--database", database_url, "--key-file", key) == 0
+    assert soma_exit_code("restore", good, "--database", database_url, "--key-file", key) == 0
     rows = query(database_url, "select * from soma.rows order by table_id, key")
     assert "is not empty" in error_of(good, "--key-file", key)
     assert query(database_url, "select * from soma.rows order by table_id, key") == rows
@@ -324,11 +325,11 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
 
 def test_a_failed_backup_leaves_no_file_and_shows_no_password(tmp_path, database_url, capsys):
     file = tmp_path / "backup"
-    assert soma("backup", "--database", database_url, "-o", file) == 1
-    assert soma("backup", database_url + "_missing", "-o", file) == 1
-    assert soma("backup", "127.0.0.1:1", "--database", database_url, "-o", file) == 2
-    assert soma("backup", "-o", file) == 2
-    assert soma("restore", file, "--data", tmp_path, "--database", database_url) == 2
+    assert soma_exit_code("backup", "--database", database_url, "-o", file) == 1
+    assert soma_exit_code("backup", database_url + "_missing", "-o", file) == 1
+    assert soma_exit_code("backup", "127.0.0.1:1", "--database", database_url, "-o", file) == 2
+    assert soma_exit_code("backup", "-o", file) == 2
+    assert soma_exit_code("restore", file, "--data", tmp_path, "--database", database_url) == 2
     said = capsys.readouterr().err
     assert "no Soma program has stored anything" in said
     assert "does not exist" in said
@@ -356,10 +357,10 @@ def test_runs_records_and_tombstones_are_converted(tmp_path, database_url):
         [5, "0a", "first", "string", 0, 0, ""],
     ]
     (file := tmp_path / "backup").write_bytes(b"".join(file_chunks(header, rows)))
-    assert soma("restore", file, "--database", database_url) == 0
+    assert soma_exit_code("restore", file, "--database", database_url) == 0
     runs = "select key from soma.rows join soma.tables on id = table_id where name = 'Shop.#runs'"
     assert query(database_url, runs) == [(b"run 7",)]
-    assert soma("backup", "--database", database_url, "-o", file) == 0
+    assert soma_exit_code("backup", "--database", database_url, "-o", file) == 0
     assert read(file) == [
         ["#answers.near", "key", "new"],
         ["Shop.#due", "Shop: every 1000ms #1", "9500"],
@@ -373,10 +374,10 @@ def test_runs_records_and_tombstones_are_converted(tmp_path, database_url):
 def test_a_terminal_shows_the_progress_of_a_restore(embedded, database_url):
     ours, theirs = pty.openpty()
     options = ["--database", database_url, "--key-file", embedded / "soma.key"]
-    command = [sys.executable, "-m", "somac", "restore", embedded / "backup", *options]
+    command = [*SOMA, "restore", embedded / "backup", *options]
     with psycopg.connect(database_url) as blocker:
         blocker.execute("create schema soma")  # the restore waits for this transaction
-        with subprocess.Popen(command, stdout=theirs, stderr=theirs) as restore:
+        with forked.Popen(command, stdout=theirs, stderr=theirs) as restore:
             os.close(theirs)
             shown = b""
             while b"%)" not in shown:

@@ -6,9 +6,9 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from somac.cli import run_command
 from tests.backends.cluster.people_program import ERASED, KEPT
 from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.commands import call_soma
 from tests.support.postgres import database_name
 from tests.support.waiting import wait_until
 
@@ -67,8 +67,8 @@ BACKENDS = [
 class Service:
     """The nodes of one backend, and the operator's commands on the last of them."""
 
-    def __init__(self, backend, folder, urls, capsys):
-        self.backend, self.folder, self._urls, self._capsys = backend, folder, urls, capsys
+    def __init__(self, backend, folder, urls):
+        self.backend, self.folder, self._urls = backend, folder, urls
         self.program = folder / "app.cell"
         keys = folder / "keys"
         (folder / "soma.toml").write_text(
@@ -78,9 +78,7 @@ class Service:
         self._key = {"Authorization": "Bearer " + re.search(r"soma_\S+", text)[0]}
 
     def soma(self, *words):
-        self._capsys.readouterr()
-        code = run_command([*map(str, words)])
-        out, err = self._capsys.readouterr()
+        code, out, err = call_soma(*words)
         return code, (err if code else out).strip()
 
     @contextmanager
@@ -131,11 +129,11 @@ class Service:
 
 
 @pytest.fixture(params=BACKENDS)
-def service(request, tmp_path, capsys):
+def service(request, tmp_path):
     urls = []
     if request.param in ("postgres", "shards"):
         urls = request.getfixturevalue("shard_urls")[: 1 if request.param == "postgres" else 3]
-    return Service(request.param, tmp_path, urls, capsys)
+    return Service(request.param, tmp_path, urls)
 
 
 def stored_bytes(service, request):

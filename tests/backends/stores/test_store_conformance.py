@@ -21,11 +21,7 @@ from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
-from tests.backends.stores.engine_hosts import (
-    BACKENDS,
-    STRONG,
-    host_of,
-)
+from tests.backends.stores.engine_hosts import BACKENDS, STRONG, host_of
 from tests.support.programs import compile_text
 from tests.support.waiting import until
 

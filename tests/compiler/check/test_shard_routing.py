@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 
 import pytest
 
-from somac.cli import run_command
 from tests.compiler.check.shard_programs import SHARDED
+from tests.support.commands import call_soma
 
 HANDLERS = re.findall(r"on ((?:none|one|several|all)_\w+)", SHARDED)
 SMALL = """cell A {
@@ -26,19 +27,9 @@ SMALL = """cell A {
 """
 
 
-@pytest.fixture
-def soma(tmp_path, capsys):
-    def run(source, command, *options, place=""):
-        (tmp_path / "app.cell").write_text(source)
-        code = run_command([command, f"{tmp_path / 'app.cell'}{place}", *options])
-        return code, *capsys.readouterr()
-
-    return run
-
-
-def test_each_rule_gives_its_verdict(soma):
-    assert soma(SHARDED, "check")[0] == 0
-    found = json.loads(soma(SHARDED, "explain", "--json")[1])["shards"]
+def test_each_rule_gives_its_verdict(soma_on):
+    assert soma_on(SHARDED, "check").code == 0
+    found = json.loads(soma_on(SHARDED, "explain", "--json").out)["shards"]
     verdicts = {one["handler"]: one["shards"] for one in found if one["cell"] == "Shop"}
     assert verdicts == {name: name.partition("_")[0] for name in HANDLERS}
     keys = {one["handler"]: one["by"] for one in found}
@@ -50,8 +41,8 @@ def test_each_rule_gives_its_verdict(soma):
     ]
 
 
-def test_verify_gives_the_key_or_the_lines_at_fault(soma):
-    code, out, err = soma(SMALL, "verify", "--json")
+def test_verify_gives_the_key_or_the_lines_at_fault(soma_on):
+    code, out, err = soma_on(SMALL, "verify", "--json")
     assert code == 0
     assert [(one["handler"], one["shards"], one["by"]) for one in json.loads(out)["shards"]] == [
         ("put", "one", ["id"]),
@@ -66,22 +57,26 @@ def test_verify_gives_the_key_or_the_lines_at_fault(soma):
     assert "shard 'a', 'b': on PostgreSQL, the keys are spread over the databases" in err
 
 
-def test_explain_gives_the_verdict_on_the_handler_around_a_line(soma):
-    out = soma(SMALL, "explain", place=":8")[1]
+def test_explain_gives_the_verdict_on_the_handler_around_a_line(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("app.cell").write_text(SMALL)
+    out = call_soma("explain", "app.cell:8").out
     assert out.startswith("app.cell:6  move\n    on PostgreSQL, may span shards")
     assert "put" not in out
 
 
-def test_single_shard_is_enforced(soma):
-    assert soma(SMALL, "check")[0] == 0
-    code, out, err = soma(SMALL.replace("to: String)", "to: String) [single_shard]"), "check")
+def test_single_shard_is_enforced(soma_on):
+    assert soma_on(SMALL, "check").code == 0
+    code, out, err = soma_on(SMALL.replace("to: String)", "to: String) [single_shard]"), "check")
     assert code == 1
     assert "handler 'move' is [single_shard], but it may span shards" in out + err
 
 
 @pytest.mark.slow
-def test_long_chains_of_calls_and_keys_are_analyzed(soma):
+def test_long_chains_of_calls_and_keys_are_analyzed(soma_on):
     calls = "".join(f"on f{i}(k: Int) {{ f{i + 1}(k)  f{i + 1}(k + k) }}\n" for i in range(60))
     head = "memory { s: Map<Int, Int> [persistent] } scale { replicas: 3 shard: s }"
-    out = soma(f"cell A {{ {head} {calls} on f60(k: Int) {{ s.get(k) }} }}", "explain", "--json")[1]
+    out = soma_on(
+        f"cell A {{ {head} {calls} on f60(k: Int) {{ s.get(k) }} }}", "explain", "--json"
+    ).out
     assert [one["shards"] for one in json.loads(out)["shards"]] == ["several"] * 60 + ["one"]

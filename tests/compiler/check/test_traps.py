@@ -5,10 +5,11 @@ from pathlib import Path
 import pytest
 
 from somac.check import check
-from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.support.commands import call_soma
+from tests.support.programs import with_edition
 
 MACHINES = "state ticket { open -> closed } state invoice { unpaid -> paid }"
 ROWS = 'let rows = [{ k: "a", n: 1 }, { k: "b", n: 2 }]\n'
@@ -37,17 +38,16 @@ def codes(code, edition, severity):
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
+def on_snippet(soma_on):
     """Return a function that runs a command, after writing the program if one is given."""
-    monkeypatch.chdir(tmp_path)
 
     def run(command, code=None, edition="2028"):
-        if code is not None:
-            Path("main.cell").write_text(program(code))
-            Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"\n')
-        status = invoke([*command.split(), "main.cell"])
-        out, err = capsys.readouterr()
-        return status, (out + err).strip()
+        if code is None:
+            done = call_soma(*command.split(), "main.cell")
+        else:
+            manifest = with_edition("", edition)
+            done = soma_on(program(code), *command.split(), manifest=manifest, name="main.cell")
+        return done.code, done.output.strip()
 
     return run
 
@@ -116,25 +116,25 @@ def test_a_string_is_evaluated_or_rejected(before, after, text):
     assert after in codes(text, "2028", Severity.ERROR)
 
 
-def test_a_stored_string_is_no_longer_parsed(soma):
+def test_a_stored_string_is_no_longer_parsed(on_snippet):
     text = 'memory { m: Map<String, Any> } @ m.set("a", "[1]")  type_of(m["a"])'
     assert "A435" in codes(text, "2027", Severity.WARNING)
-    assert soma("run", text) == (0, "String")
+    assert on_snippet("run", text) == (0, "String")
 
 
 def test_a_range_without_a_start_is_rejected():
     assert "A437" in codes("range(3)", "2028", Severity.ERROR)
 
 
-def test_url_encoding_uses_wire_names(soma):
+def test_url_encoding_uses_wire_names(on_snippet):
     text = 'url_encode({ s: On }) } } cell type S { variants { On = "on"'
-    assert soma("run", text) == (0, "s=on")
+    assert on_snippet("run", text) == (0, "s=on")
 
 
 @pytest.mark.parametrize("command", ["run", "test", "build", "serve"])
-def test_an_error_of_2028_stops_every_command(soma, command):
+def test_an_error_of_2028_stops_every_command(on_snippet, command):
     for text, message in (("200 * 19%", "is 19.0"), ("abs(1, 2)", "takes 1 argument")):
-        status, said = soma(command, text)
+        status, said = on_snippet(command, text)
         assert (status, message in said) == (1, True)
 
 
@@ -184,8 +184,8 @@ def test_an_error_of_2028_stops_every_command(soma, command):
         ("to_int(2) ?? 60 * 1000", "2"),
     ],
 )
-def test_the_expected_meaning(soma, text, result):
-    assert soma("run", text) == (0, result)
+def test_the_expected_meaning(on_snippet, text, result):
+    assert on_snippet("run", text) == (0, result)
     assert not codes(text, "2028", Severity.WARNING)
 
 
@@ -224,57 +224,57 @@ def test_the_expected_meaning(soma, text, result):
         ("on take() { 1 } @ top([1, 2], 1)", "top("),
     ],
 )
-def test_fix_keeps_the_meaning(soma, text, rewritten):
-    before = soma("run", text, "2027")
+def test_fix_keeps_the_meaning(on_snippet, text, rewritten):
+    before = on_snippet("run", text, "2027")
     assert before[0] == 0
     # In 2028, a failure that `?` passes on would also roll back.
-    assert soma("fix --accept-changes" if "try {" in text and "?." in text else "fix")[0] == 0
+    assert on_snippet("fix --accept-changes" if "try {" in text and "?." in text else "fix")[0] == 0
     assert '"2028"' in Path("soma.toml").read_text()
     assert rewritten in Path("main.cell").read_text()
-    assert soma("run") == before
-    assert soma("fix") == (0, "✓ nothing to fix, checking...\n✓ All checks passed.")
+    assert on_snippet("run") == before
+    assert on_snippet("fix") == (0, "✓ nothing to fix, checking...\n✓ All checks passed.")
 
 
 @pytest.mark.parametrize(
     "text", [ROWS + 'filter_by(rows, "k", ">", "9")', 'let i = -1  substring("abc", i, 2)']
 )
-def test_fix_leaves_a_synonym_whose_result_could_differ(soma, text):
-    assert "is deprecated" in soma("fix", text)[1]
+def test_fix_leaves_a_synonym_whose_result_could_differ(on_snippet, text):
+    assert "is deprecated" in on_snippet("fix", text)[1]
     assert Path("main.cell").read_text() == program(text)
 
 
 @pytest.mark.parametrize("name", ["ln", "list", "par_word_count"])
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
-def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(soma, name, use):
+def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     mistaken = text.replace("CALL", f'{name}("ann")')
     assert codes(mistaken, "2028", Severity.ERROR) == {"A436"}
-    assert "deprecated" not in soma("fix", mistaken)[1]
+    assert "deprecated" not in on_snippet("fix", mistaken)[1]
     assert Path("main.cell").read_text() == program(mistaken)
     assert not codes(text.replace("CALL", f'A.{name}("ann")'), "2028", Severity.ERROR)
 
 
 @pytest.mark.parametrize("name", ["load", "include"])
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
-def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(soma, name, use):
+def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     call = text.replace("CALL", f'{name}("ann")')
     assert not codes(call, "2028", Severity.ERROR)
-    assert "deprecated" not in soma("fix", call)[1]
+    assert "deprecated" not in on_snippet("fix", call)[1]
     assert Path("main.cell").read_text() == program(call)
 
 
-def test_the_type_error_of_a_spread_names_no_builtin(soma):
-    report = soma("check", "on copy(name: String) { { ...name, age: 1 } } @ 1")[1]
+def test_the_type_error_of_a_spread_names_no_builtin(on_snippet):
+    report = on_snippet("check", "on copy(name: String) { { ...name, age: 1 } } @ 1")[1]
     assert "the value after `...`: expected a Map, got String" in report
 
 
-def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
+def test_fix_names_a_changed_meaning_until_it_is_accepted(on_snippet):
     text = "let p = if true { return 1 } else { 2 }  p + 10"
-    assert "main.cell:7:27" in soma("fix", text, "2027")[1]
-    assert soma("run") == (0, "11")
-    soma("fix --accept-changes")
-    assert soma("run") == (0, "1")
+    assert "main.cell:7:27" in on_snippet("fix", text, "2027")[1]
+    assert on_snippet("run") == (0, "11")
+    on_snippet("fix --accept-changes")
+    assert on_snippet("run") == (0, "1")
 
 
 @pytest.mark.parametrize(
@@ -289,12 +289,14 @@ def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
         ("to_csv([{ a: () }])", "empty cell"),
     ],
 )
-def test_fix_names_what_it_cannot_keep(soma, text, change):
-    assert change in soma("fix", text, "2027")[1]
+def test_fix_names_what_it_cannot_keep(on_snippet, text, change):
+    assert change in on_snippet("fix", text, "2027")[1]
     assert '"2027"' in Path("soma.toml").read_text()
 
 
-def test_a_block_in_place_of_a_record_is_named_beside_its_type_error(soma):
-    report = soma("check", "on wrap(xs: List<Int>) -> List<Map> { map(xs, x => { x }) } @ 1")[1]
+def test_a_block_in_place_of_a_record_is_named_beside_its_type_error(on_snippet):
+    report = on_snippet("check", "on wrap(xs: List<Int>) -> List<Map> { map(xs, x => { x }) } @ 1")[
+        1
+    ]
     assert "result of 'wrap'" in report
     assert "is a block here" in report

@@ -3,27 +3,14 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from somart.core.base.editions import LATEST
-from tests.support import forked
+from tests.support.commands import Done, run_python, run_soma
 from tests.support.programs import with_edition
-
-Soma = Callable[..., "Done"]
-
-
-@dataclass(frozen=True)
-class Done:
-    """A command's output and exit code."""
-
-    out: str
-    err: str
-    code: int
 
 
 @pytest.fixture(scope="session")
@@ -31,35 +18,21 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path_factory.mktemp("cache")
 
 
-@pytest.fixture(scope="session")
-def run_module():
-    """Return a function that runs `python -m ARGV…`."""
-
-    def run(argv, folder, env, stdin=""):
-        command = [sys.executable, "-m", *argv]
-        done = forked.run(
-            command, cwd=folder, env=env, input=stdin.encode(), capture_output=True, timeout=120
-        )
-        return Done(done.stdout.decode(), done.stderr.decode(), done.returncode)
-
-    return run
-
-
 @pytest.fixture
-def run_pytest(run_module) -> Callable[[Path], Done]:
+def run_pytest() -> Callable[[Path], Done]:
     """Return a function that runs the tests in a directory, without third-party plugins."""
     command = ["pytest", "-q", "-p", "no:cacheprovider", "."]
     env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    return lambda folder: run_module(command, folder, env)
+    return lambda folder: run_python("-m", *command, cwd=folder, env=env)
 
 
 @pytest.fixture
-def soma(tmp_path: Path, cache: Path, run_module) -> Soma:
+def soma(tmp_path: Path, cache: Path) -> Callable[..., Done]:
     """Return a function that runs `soma …` in its own process, in the test's directory."""
 
     def call(*args: str | Path, stdin: str = "") -> Done:
         env = {**os.environ, "SOMA_CACHE_DIR": str(cache), "NO_COLOR": "1"}
-        return run_module(["somac", *map(str, args)], tmp_path, env, stdin)
+        return run_soma(*args, cwd=tmp_path, env=env, stdin=stdin)
 
     return call
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-import sys
 import threading
 import urllib.error
 import urllib.request
@@ -76,10 +75,6 @@ class Server:
         assert self.process.stderr is not None
         self.process.stderr.close()
         return code
-
-
-def python_module(name: str, python: str = sys.executable) -> list[str]:
-    return [python, "-m", name]
 
 
 def bus_of(server):

@@ -8,7 +8,8 @@ from functools import partial
 import pytest
 
 from somac.codegen.runtime_vendoring import vendor_runtime
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import python_module
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

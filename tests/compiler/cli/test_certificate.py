@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from somart.core.base.build_certificate import digest, mismatch, seal, seal_certificate
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import python_module
 from tests.support.programs import build_package
 
 WAY_OUT = "run `soma build` again, or start with --unverified"

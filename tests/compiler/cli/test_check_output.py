@@ -2,9 +2,10 @@
 
 import json
 import subprocess
-import sys
 
 import pytest
+
+from tests.support.commands import SOMA
 
 pytestmark = pytest.mark.slow
 
@@ -34,6 +35,6 @@ def test_without_an_edition_only_a_separate_stdout_gets_the_short_report(soma, c
     done = soma("check", cell(UNUSED_RESULT, edition=None))
     assert done.out == "✓ All checks passed.\n"
     assert done.err.startswith("warning: unused result of `push`")
-    command = [sys.executable, "-m", "somac", "check", "app.cell"]
+    command = [*SOMA, "check", "app.cell"]
     merged = subprocess.check_output(command, cwd=tmp_path, stderr=subprocess.STDOUT, text=True)
     assert merged == done.err + "✓ 1 warning(s), no errors.\n"

@@ -19,6 +19,7 @@ from somart.operator_commands import bus_client
 from somart.operator_commands.cluster import health_summary
 from somart.operator_commands.terminal import BROKEN_PIPE
 from tests.support import forked
+from tests.support.commands import SOMA
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 
@@ -85,7 +86,7 @@ def test_a_node_without_a_cluster_is_its_only_member(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "hello.cell").write_text(PROGRAM, encoding="utf-8")
-    command = [sys.executable, "-m", "somac", "serve", "hello.cell", "-p", "0", "--quiet"]
+    command = [*SOMA, "serve", "hello.cell", "-p", "0", "--quiet"]
     node = forked.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True)
     assert node.stderr is not None
     try:

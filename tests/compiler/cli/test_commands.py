@@ -14,6 +14,8 @@ from typing import TextIO
 
 import pytest
 
+from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -133,7 +135,7 @@ def test_broken_pipe_prints_no_traceback(tmp_path: Path, cell) -> None:
 def test_ctrl_c_ends_quietly(tmp_path: Path, cell) -> None:
     path = cell('cell Main { on run() { print("started") while true { let x = 1 } } }')
     process = subprocess.Popen(
-        [sys.executable, "-m", "somac", "run", path],
+        [*SOMA, "run", path],
         cwd=tmp_path,
         env={**os.environ, "PYTHONUNBUFFERED": "1"},
         stdout=subprocess.PIPE,
@@ -188,7 +190,7 @@ def test_locations_follow_their_messages_in_merged_output(
 ) -> None:
     path = cell("cell Main {\n    on run() { nope(1) }\n}\n")
     done = subprocess.run(
-        [sys.executable, "-m", "somac", "check", path],
+        [*SOMA, "check", path],
         cwd=tmp_path,
         env={**os.environ, "SOMA_CACHE_DIR": str(cache), "NO_COLOR": "1"},
         stdout=subprocess.PIPE,
@@ -285,8 +287,8 @@ def test_unwritable_data_directory(soma, cell, tmp_path: Path) -> None:
 
 def test_watch_mode_stops_its_server(tmp_path: Path, cell) -> None:
     path = cell(HELLO)
-    process = subprocess.Popen(
-        [sys.executable, "-m", "somac", "serve", path, "-p", "0", "--watch"],
+    process = forked.Popen(
+        [*SOMA, "serve", path, "-p", "0", "--watch"],
         cwd=tmp_path,
         stderr=subprocess.PIPE,
         text=True,
@@ -306,8 +308,8 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
     (tmp_path / "lib").mkdir()
     words = tmp_path / "lib" / "words.cell"
     words.write_text('cell Words { on told() { "first" } }', "utf-8")
-    process = subprocess.Popen(
-        [sys.executable, "-m", "somac", "serve", path, "-p", "0", "--watch"],
+    process = forked.Popen(
+        [*SOMA, "serve", path, "-p", "0", "--watch"],
         cwd=tmp_path,
         stderr=subprocess.PIPE,
         text=True,
@@ -333,7 +335,7 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
 
 def test_watch_mode_keeps_its_port_open(tmp_path: Path, cell) -> None:
     source = "cell Main {{ on version() {{ {} }} }}"
-    command = [sys.executable, "-m", "somac", "serve", cell(source.format(1)), "-p", "0", "-w"]
+    command = [*SOMA, "serve", cell(source.format(1)), "-p", "0", "-w"]
     process = subprocess.Popen(
         [*command, "--quiet"], cwd=tmp_path, stderr=subprocess.PIPE, text=True
     )
@@ -406,7 +408,7 @@ def test_a_cache_that_cannot_be_written_is_not_an_error(tmp_path: Path, cell) ->
     environment = {k: v for k, v in os.environ.items() if k not in ("HOME", "XDG_CACHE_HOME")}
     for folder in (os.devnull, str(tmp_path / "app.cell" / "below-a-file")):
         done = subprocess.run(
-            [sys.executable, "-m", "somac", "check", path],
+            [*SOMA, "check", path],
             cwd=tmp_path,
             env={**environment, "SOMA_CACHE_DIR": folder},
             capture_output=True,

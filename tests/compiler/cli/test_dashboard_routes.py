@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -17,10 +16,11 @@ from playwright.sync_api import Browser, Page, expect
 from tests.compiler.cli.hour_ago import MARKUP, live_an_hour_ago, write_program
 from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser
+from tests.support.commands import SOMA
 from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.slow, needs_browser]
-SERVE = [sys.executable, "-m", "somac", "serve", "queue.cell"]
+SERVE = [*SOMA, "serve", "queue.cell"]
 PATIENCE_MS = 30_000
 
 

@@ -1,12 +1,11 @@
 """Chromium saves the edit page of a record that has every kind of field."""
 
-import sys
-
 import httpx
 import pytest
 
 from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import SOMA
 
 pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''
@@ -93,7 +92,7 @@ def site(tmp_path_factory):
     folder = tmp_path_factory.mktemp("talks")
     (folder / "talks.cell").write_text(PROGRAM)
     (folder / "soma.toml").write_text('[package]\nname = "talks"\nedition = "2028"\n')
-    server = Server([sys.executable, "-m", "somac", "serve", "talks.cell"], folder, folder / "data")
+    server = Server([*SOMA, "serve", "talks.cell"], folder, folder / "data")
     yield server.url
     server.stop()
 

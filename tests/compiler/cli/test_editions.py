@@ -4,25 +4,19 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.commands import invoke
-
 PLAIN = '[package]\nname = "app"\n'
 EDITION = PLAIN + 'edition = "2027"\n'
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
+def on_main(soma_on, tmp_path, monkeypatch):
     """Return a function that runs a command on `main.cell`, after writing the given files."""
-    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
 
     def run(command, text=None, manifest=None):
-        for name, content in (("main.cell", text), ("soma.toml", manifest)):
-            if content is not None:
-                Path(name).write_text(content)
-        code = invoke([command, "main.cell", *(["run"] if command == "run" else [])])
-        captured = capsys.readouterr()
-        return code, captured.out.strip(), captured.err
+        handler = ["run"] if command == "run" else []
+        done = soma_on(text, command, *handler, manifest=manifest, name="main.cell")
+        return done._replace(out=done.out.strip())
 
     return run
 
@@ -53,28 +47,28 @@ TRAPS = {
 
 
 @pytest.mark.parametrize(("text", "before", "after"), TRAPS.values(), ids=TRAPS)
-def test_an_edition_removes_a_trap_and_fix_keeps_the_meaning(soma, text, before, after):
-    assert soma("run", text, EDITION)[:2] == ((1, "") if after is None else (0, after))
-    code, _, warnings = soma("check", text, PLAIN)
+def test_an_edition_removes_a_trap_and_fix_keeps_the_meaning(on_main, text, before, after):
+    assert on_main("run", text, EDITION)[:2] == ((1, "") if after is None else (0, after))
+    code, _, warnings = on_main("check", text, PLAIN)
     assert code == 0
     assert "warning" in warnings
-    assert soma("run")[:2] == (0, before)
-    assert soma("fix")[0] == 0
+    assert on_main("run")[:2] == (0, before)
+    assert on_main("fix")[0] == 0
     assert 'edition = "2028"' in Path("soma.toml").read_text()
-    assert soma("check")[0] == 0
-    assert soma("run")[:2] == (0, before)
+    assert on_main("check")[0] == 0
+    assert on_main("run")[:2] == (0, before)
 
 
-def test_fix_changes_nothing_if_the_edition_would_reject_the_program(soma):
+def test_fix_changes_nothing_if_the_edition_would_reject_the_program(on_main):
     slots = "".join(f"cell {name} {{ memory {{ n: Map<String, Int> }} }}\n" for name in "BC")
     text = handler("let x = 7  x /= 2  n.len") + slots
-    assert "slot 'n' is ambiguous" in soma("fix", text, PLAIN)[2]
+    assert "slot 'n' is ambiguous" in on_main("fix", text, PLAIN)[2]
     assert (Path("main.cell").read_text(), Path("soma.toml").read_text()) == (text, PLAIN)
-    assert soma("check", text, EDITION)[0] == 1
+    assert on_main("check", text, EDITION)[0] == 1
 
 
-def test_an_unknown_edition_is_rejected(soma):
-    code, _, errors = soma("run", handler("1"), PLAIN + 'edition = "2099"\n')
+def test_an_unknown_edition_is_rejected(on_main):
+    code, _, errors = on_main("run", handler("1"), PLAIN + 'edition = "2099"\n')
     assert code == 1
     assert "unknown edition '2099'" in errors
 
@@ -112,8 +106,8 @@ test "fresh memory" {
 """
 
 
-def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(soma):
-    code, report, details = soma("test", SHOP, EDITION)
+def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(on_main):
+    code, report, details = on_main("test", SHOP, EDITION)
     assert (code, report.splitlines()[1:4]) == (
         1,
         ['  ✓ test "callers"', '  ✓ test "clock"', '  ✗ test "fresh memory" — FAILED'],
@@ -131,8 +125,8 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(soma):
     ],
     ids=["loops", "try", "fields", "guards"],
 )
-def test_python_nesting_limit_is_reported(soma, body, limit):
-    code, _, errors = soma("run", handler(body))
+def test_python_nesting_limit_is_reported(on_main, body, limit):
+    code, _, errors = on_main("run", handler(body))
     assert code == 1
     assert limit in errors
     assert "main.cell:1:" in errors

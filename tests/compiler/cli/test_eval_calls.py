@@ -6,7 +6,8 @@ import re
 import pytest
 
 from somac.cli import run_command
-from tests.compiler.cli.servers import Server, bus_of, python_module
+from tests.compiler.cli.servers import Server, bus_of
+from tests.support.commands import SOMA
 
 pytestmark = pytest.mark.slow
 
@@ -43,7 +44,7 @@ def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("notes")
     (folder / "notes.cell").write_text(PROGRAM)
     (folder / "soma.toml").write_text('[package]\nedition = "2028"\n')
-    server = Server([*python_module("somac"), "serve", "notes.cell"], folder, folder / "data")
+    server = Server([*SOMA, "serve", "notes.cell"], folder, folder / "data")
     try:
         server.address, server.folder = bus_of(server), folder
         password = 'hashes.set("ann", hash_password("tea"))'

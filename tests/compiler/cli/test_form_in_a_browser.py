@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from playwright.sync_api import Page
 
 from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import SOMA
 
 pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''
@@ -63,7 +63,7 @@ TYPED = {"title": '"><i>', "seats": "many", "starts": "2028-07-01T09:30", "summa
 def page(tmp_path: Path) -> Iterator[Page]:
     (tmp_path / "talks.cell").write_text(PROGRAM)
     (tmp_path / "soma.toml").write_text('[package]\nname = "talks"\nedition = "2028"\n')
-    command = [sys.executable, "-m", "somac", "serve", "talks.cell"]
+    command = [*SOMA, "serve", "talks.cell"]
     server = Server(command, tmp_path, tmp_path / "data")
     try:
         with opened_browser() as browser:

@@ -14,6 +14,7 @@ from somart.core.http.messages.message import Request
 from somart.core.http.routes.frontend import has_hashed_name
 from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import SOMA, run_python
 
 PROGRAM = """
 cell Cards {
@@ -26,7 +27,7 @@ MANIFEST = '[package]\nname = "app"\nedition = "2028"\n[serve]\nfrontend = "web"
 PAGE, SCRIPT, BUNDLE = "<h1>App</h1>", "run();" * 30_000, "/assets/index-BxK3_q9Z.js"
 FILES = {"/index.html": PAGE, BUNDLE: SCRIPT, "/.env": "", "/api/cards": "", "/static/a.js": "a"}
 NAVIGATION = {"Accept": "text/html"}
-SERVE = [sys.executable, "-m", "somac", "serve", "project/app.cell"]
+SERVE = [*SOMA, "serve", "project/app.cell"]
 UNDER_ASGI = f"""
 from app import asgi
 from starlette.testclient import TestClient
@@ -81,7 +82,7 @@ def check_bundle(client):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_built", [False, True])
-def test_a_node_serves_the_front_end(project, soma, run_module, tmp_path, is_built):
+def test_a_node_serves_the_front_end(project, soma, tmp_path, is_built):
     command, folder = SERVE, tmp_path
     if is_built:
         assert ".env' is excluded" in soma("build", "project/app.cell", "-o", "dist").err
@@ -102,7 +103,7 @@ def test_a_node_serves_the_front_end(project, soma, run_module, tmp_path, is_bui
     assert "preflight from http://127.0.0.1:5173" in "".join(server.log)
     if is_built:
         (folder / "hosted.py").write_text(UNDER_ASGI)
-        hosted = run_module(["hosted"], folder, None)
+        hosted = run_python("-m", "hosted", cwd=folder)
         assert hosted.out.split() == [PAGE, "gzip"], hosted.err
 
 

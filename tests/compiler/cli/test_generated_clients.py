@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.compiler.cli.external_tools import command
 from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 
 pytestmark = pytest.mark.slow
 
@@ -78,7 +78,7 @@ console.log(JSON.stringify([count, missing.error, tagged.data, code]));
 def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("node")
     (folder / "app.cell").write_text(PROGRAM, "utf-8")
-    server = Server([sys.executable, "-m", "somac", "serve", "app.cell"], folder, folder / "data")
+    server = Server([*SOMA, "serve", "app.cell"], folder, folder / "data")
     yield server
     server.stop()
 

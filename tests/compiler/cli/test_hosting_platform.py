@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from types import SimpleNamespace
 
 import httpx
@@ -11,7 +10,9 @@ import pytest
 
 from somart.core.http.messages.trusted_proxies import TrustedProxies
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -109,8 +110,8 @@ def test_a_node_serves_on_the_platforms_port_and_database(
     url = database_url.replace("postgresql://", "postgres://")
     environment(PORT=str(port), DATABASE_URL=url)
     # Tests listen only on loopback; the default of --host is tested above.
-    command = [sys.executable, "-m", "somac", "serve", cell(SHOP), "--platform", "--host=127.0.0.1"]
-    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as node:
+    command = [*SOMA, "serve", cell(SHOP), "--platform", "--host=127.0.0.1"]
+    with forked.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as node:
         try:
             assert any("listening on" in line for line in node.stderr)
             assert httpx.put(f"http://127.0.0.1:{port}/note", timeout=60).is_success
@@ -121,7 +122,7 @@ def test_a_node_serves_on_the_platforms_port_and_database(
 
 def statuses_and_warnings(folder, source):
     """Serve the shop, and search as three clients behind a proxy on loopback."""
-    server = Server([*python_module("somac"), "serve", str(source)], folder, folder / "data")
+    server = Server([*SOMA, "serve", str(source)], folder, folder / "data")
     try:
         wait_until(lambda: httpx.get(f"{server.url}/__soma/ready").is_success, "readiness")
         httpx.get(f"{server.url}/items/1", headers={"X-Real-IP": "198.51.100.9"})

@@ -8,7 +8,8 @@ import pytest
 
 from somac.cli import run_command
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 PROGRAM = """
@@ -29,7 +30,7 @@ def serve(tmp_path, capsys):
     started = []
 
     def start(*options):
-        command = [*python_module("somac"), "serve", "desk.cell", *options]
+        command = [*SOMA, "serve", "desk.cell", *options]
         started.append(server := Server(command, tmp_path, tmp_path / "data"))
         bus = wait_until(lambda: [line for line in server.log if "bus: listening" in line])[0]
         address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"

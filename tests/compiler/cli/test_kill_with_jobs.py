@@ -12,7 +12,8 @@ import pytest
 from somac.cli import run_command
 from tests.compiler.cli.provider import Provider
 from tests.compiler.cli.provider import provider as providing
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 SHOP = """
@@ -53,7 +54,7 @@ def start(tmp_path: Path, provider: Provider) -> Iterator[Callable[[], Server]]:
     started: list[Server] = []
 
     def start_server() -> Server:
-        command = [*python_module("somac"), "serve", "shop.cell"]
+        command = [*SOMA, "serve", "shop.cell"]
         started.append(Server(command, tmp_path, tmp_path / "data"))
         return started[-1]
 

@@ -5,7 +5,6 @@ import io
 import json
 import re
 import sqlite3
-import subprocess
 import sys
 import urllib.error
 import urllib.request
@@ -17,7 +16,8 @@ import pytest
 from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
 from somart.core.base import limits
-from tests.compiler.cli.servers import Server, bus_of, python_module
+from tests.compiler.cli.servers import Server, bus_of
+from tests.support.commands import SOMA, python_module, run_soma
 
 pytestmark = pytest.mark.slow
 
@@ -57,11 +57,9 @@ def shop(tmp_path_factory):
     (folder / "soma.toml").write_text('[package]\nedition = "2027"\n[auth]\nkeys = "file:keys"\n')
     keys = {}
     for role in ("operator", "clerk"):
-        command = [*python_module("somac"), "auth", "new", role, "--role", role, "--keys", "keys"]
-        keys[role] = re.search(
-            r"soma_\S+", subprocess.check_output(command, cwd=folder, text=True)
-        )[0]
-    server = Server([*python_module("somac"), "serve", "shop.cell"], folder, folder / "data")
+        command = ["auth", "new", role, "--role", role, "--keys", "keys"]
+        keys[role] = re.search(r"soma_\S+", run_soma(*command, cwd=folder).check().out)[0]
+    server = Server([*SOMA, "serve", "shop.cell"], folder, folder / "data")
     try:
         server.call("/seed", {})
         server.address, server.keys, server.folder = bus_of(server), keys, folder

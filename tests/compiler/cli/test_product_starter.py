@@ -13,9 +13,8 @@ from contextlib import contextmanager
 import pytest
 
 from tests.compiler.cli.external_tools import command
-from tests.compiler.cli.servers import python_module
-from tests.support import forked
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import python_module, run_soma
 from tests.support.ports import free_port
 from tests.support.programs import share_bytecode
 from tests.support.waiting import wait_until
@@ -41,32 +40,29 @@ OUTAGE = """test "a link survives an outage of the mail provider" {
 """
 
 
-def soma(folder, *words):
-    done = forked.run([*python_module("somac"), *words], cwd=folder, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 @pytest.fixture
 def project(tmp_path):
-    soma(tmp_path, "new", "notebook", "--template", "product")
+    run_soma("new", "notebook", "--template", "product", cwd=tmp_path).check()
     return tmp_path / "notebook"
 
 
 def test_every_property_is_proved(project):
-    assert re.search(r"✓ \d+ proved; 0 warnings, 0 failures", soma(project, "verify", "--strict"))
+    assert re.search(
+        r"✓ \d+ proved; 0 warnings, 0 failures",
+        run_soma("verify", "--strict", cwd=project, timeout=None).check().out,
+    )
 
 
 def test_its_tests_pass_and_mail_is_retried(project):
     (project / "tests" / "outage.cell").write_text(OUTAGE)
-    assert "7 passed, 0 failed" in soma(project, "test")
+    assert "7 passed, 0 failed" in run_soma("test", cwd=project).check().out
 
 
 def test_tsc_compares_the_front_end_with_the_program(project):
     generator = command("openapi-typescript")
 
     def type_errors():
-        soma(project, "openapi", "-o", "openapi.json")
+        run_soma("openapi", "-o", "openapi.json", cwd=project).check()
         subprocess.run([generator, "openapi.json", "-o", "openapi.d.ts"], cwd=project, check=True)
         tsc = [generator.with_name("tsc")]
         return subprocess.run(tsc, cwd=project, capture_output=True, text=True).stdout
@@ -132,7 +128,7 @@ def look_at(page, name):
 def installed_and_served(project, storage):
     """Serve the project from its wheel, after deleting its source."""
     site, port = project.with_name("site"), free_port()
-    soma(project, "build", "-o", "dist")
+    run_soma("build", "-o", "dist", cwd=project, timeout=None).check()
     pip = [*python_module("pip"), "install", "--quiet", "--no-deps", "--no-compile"]
     subprocess.run([*pip, "--target", site, project / "dist"], check=True)
     shutil.rmtree(project)

@@ -8,7 +8,8 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -24,7 +25,7 @@ FORGED = 'eve" rows_read=9\nerror: forged'
 @pytest.mark.parametrize("form", ["text", "json"])
 def test_requests_are_logged_with_their_user_and_target(tmp_path, form):
     (tmp_path / "a.cell").write_text(PROGRAM)
-    command = [*python_module("somac"), "serve", "a.cell", "--log-format", form]
+    command = [*SOMA, "serve", "a.cell", "--log-format", form]
     server = Server([*command, "--log-requests"], tmp_path, tmp_path / "data")
     address = re.search(r"[\d.]+:\d+", server.url)[0]
     try:

@@ -18,7 +18,8 @@ import pytest
 
 from somac.codegen.runtime_vendoring import BACKENDS, PARTS, REQUIREMENTS, vendor_runtime
 from somart.core import parts
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import python_module
 from tests.support.programs import RUNTIME, share_bytecode
 from tests.support.waiting import wait_until
 

@@ -13,7 +13,8 @@ from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
 from somart.core.model.program_spec import ManifestSpec, ServeSpec
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA, python_module
 from tests.support.programs import build_package
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
@@ -107,7 +108,7 @@ def probe(command: list[str], folder: Path, data: Path) -> None:
 
 @pytest.mark.slow
 def test_serve_applies_the_manifest(project: Path, tmp_path: Path) -> None:
-    probe([*python_module("somac"), "serve", "app.cell"], project, tmp_path / "data")
+    probe([*SOMA, "serve", "app.cell"], project, tmp_path / "data")
 
 
 @pytest.mark.slow

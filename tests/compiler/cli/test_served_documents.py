@@ -5,7 +5,6 @@ error or an undocumented response.
 from __future__ import annotations
 
 import re
-import sys
 import warnings
 from collections.abc import Sequence
 from contextlib import chdir
@@ -17,6 +16,7 @@ from schemathesis.cli import schemathesis
 
 from somart.core.http.auth.api_keys import new_key
 from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.paths import ROOT
 from tests.support.soak_cases import ci_keeps
 
@@ -72,7 +72,7 @@ def make_secrets(manifest: Path, folder: Path) -> list[str]:
 
 def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ()) -> None:
     """Serve a program and run schemathesis on it, in this process because its import is slow."""
-    server = Server([sys.executable, "-m", "somac", "serve", str(source)], folder, folder / "data")
+    server = Server([*SOMA, "serve", str(source)], folder, folder / "data")
     command = ["run", f"{server.url}/__soma/openapi.json"]
     command += ["--seed", SEED, "--max-examples", VALUES, "--phases", "coverage,fuzzing"]
     command += headers

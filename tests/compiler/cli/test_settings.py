@@ -16,7 +16,8 @@ from somart.core.base.log_escaping import SECRETS
 from somart.core.errors import SomaError
 from somart.embedded import open_app
 from somart.testing import TestApp
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import python_module
 from tests.support.programs import compile_text
 
 KEY = "sk_live/" + "0123456789" * 9

@@ -9,7 +9,8 @@ from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.executor.app import App
 from somart.core.node.lifespan import app_lifespan
 from somart.embedded import open_app
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.programs import compile_text
 
 PROGRAM = """
@@ -49,7 +50,7 @@ def test_an_embedded_app_does_not_open(edition, hook, reason):
 
 @pytest.mark.slow
 def test_an_older_edition_still_serves_but_is_not_ready(cell, tmp_path):
-    command = [*python_module("somac"), "serve", write_project(cell, "2027", FAILS)]
+    command = [*SOMA, "serve", write_project(cell, "2027", FAILS)]
     server = Server(command, tmp_path, tmp_path / "data")
     try:
         assert server.call("/salt") == {"result": 0}

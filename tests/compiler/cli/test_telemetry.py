@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 import threading
 import urllib.error
 import urllib.request
@@ -15,6 +14,7 @@ from typing import Any
 import pytest
 
 from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 pytest.importorskip("opentelemetry.sdk")
@@ -104,7 +104,7 @@ def test_one_trace_over_three_nodes(
     try:
         for name in ("c", "b", "a"):
             monkeypatch.setenv("NEXT", nodes[-1].url if nodes else "")
-            command = [sys.executable, "-m", "somac", "serve", "shop.cell", "--node-id", name]
+            command = [*SOMA, "serve", "shop.cell", "--node-id", name]
             nodes.append(Server(command, tmp_path, tmp_path / name))
         first = nodes[-1]
         header = {"traceparent": f"00-{TRACE}-00f067aa0ba902b7-01", "tracestate": "a=1, b=2"}
@@ -148,7 +148,7 @@ def run_relay(collector: Collector, folder: Path, monkeypatch: Any, **variables:
     variables |= {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}"}
     for name, value in {**variables, "TARGET": f"http://ann:s3cret@{address}"}.items():
         monkeypatch.setenv(name, value)
-    node = Server([sys.executable, "-m", "somac", "serve", "shop.cell"], folder, folder / "data")
+    node = Server([*SOMA, "serve", "shop.cell"], folder, folder / "data")
     try:
         assert ask(f"{node.url}/relay", {}) == {"result": 501}
         with pytest.raises(urllib.error.HTTPError) as failure:

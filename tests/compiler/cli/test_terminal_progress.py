@@ -15,6 +15,7 @@ import pytest
 from somac.cli import run_command
 from somart.operator_commands import status_line, terminal
 from tests.compiler.cli.servers import Server, bus_of
+from tests.support.commands import SOMA
 
 IMPORT = """
 cell Rows {
@@ -119,7 +120,7 @@ def test_simulate(shows):
 @pytest.mark.slow
 def test_import_backup_and_restore(shows, tmp_path):
     shows("run app.cell _load", r"each: [1-9][\d,]+ of 20,000 items stored")
-    serve = [sys.executable, "-m", "somac", "serve", "app.cell"]
+    serve = [*SOMA, "serve", "app.cell"]
     server = Server(serve, tmp_path, tmp_path / ".soma_data")
     try:
         bus = bus_of(server)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -12,6 +11,7 @@ import pytest
 
 from somac.cli.run_commands import run
 from somac.cli.run_commands.run import CellTestOptions
+from tests.support.commands import SOMA
 
 PROGRAM = """cell Main {
     on twice(n: Int) { n * 2 }
@@ -79,7 +79,7 @@ def test_junit_report(path: str, tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_watch_reruns_after_a_change(path: str, tmp_path: Path) -> None:
     process = subprocess.Popen(
-        [sys.executable, "-m", "somac", "test", path, "--watch", "--filter", "Numbers"],
+        [*SOMA, "test", path, "--watch", "--filter", "Numbers"],
         cwd=tmp_path,
         env=os.environ | {"PYTHONUNBUFFERED": "1"},
         stdout=subprocess.PIPE,

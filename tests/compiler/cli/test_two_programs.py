@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -13,6 +12,7 @@ from typing import Any
 import pytest
 
 from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 WAIT_SECONDS = 60
@@ -49,7 +49,7 @@ cell Down {
 @contextmanager
 def serving(folder: Path, name: str, source: str) -> Iterator[Server]:
     (folder / f"{name}.cell").write_text(source, encoding="utf-8")
-    command = [sys.executable, "-m", "somac", "serve", f"{name}.cell"]
+    command = [*SOMA, "serve", f"{name}.cell"]
     server = Server(command, folder, folder / name)
     try:
         yield server

@@ -6,11 +6,12 @@ import json
 import os
 import pty
 import subprocess
-import sys
 from functools import partial
 from pathlib import Path
 
 import pytest
+
+from tests.support.commands import SOMA
 
 MACHINE = 'cell A { state m { a -> b } on f() { transition(1, "b") } }'
 CLEAN = MACHINE.replace("a -> b", "a -> b { guard { true } }")
@@ -137,7 +138,7 @@ def test_colors_only_on_a_terminal(tmp_path: Path) -> None:
     ours, theirs = pty.openpty()
     environment = {k: v for k, v in os.environ.items() if k != "NO_COLOR"}
     done = subprocess.run(
-        [sys.executable, "-m", "somac", "verify", str(path)],
+        [*SOMA, "verify", str(path)],
         stdout=theirs,
         stderr=subprocess.PIPE,
         env=environment,
@@ -157,7 +158,7 @@ def test_edition_2028_prints_the_same_report_in_a_pipe(soma, cell, tmp_path, opt
     cell(f'{PACKAGE}edition = "2028"\n[verify]\nnever = ["b"]\n', "soma.toml")
     piped = soma("verify", cell(MACHINE), *options)
     reader, terminal = pty.openpty()
-    command = [sys.executable, "-m", "somac", "verify", "app.cell", *options]
+    command = [*SOMA, "verify", "app.cell", *options]
     environment = {**os.environ, "NO_COLOR": "1"}
     code = subprocess.call(command, cwd=tmp_path, env=environment, stdout=terminal, timeout=60)
     os.write(terminal, b"\0")

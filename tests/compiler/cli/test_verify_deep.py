@@ -7,7 +7,6 @@ import pty
 import re
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,8 @@ import pytest
 from somac.explore import ExplorationMonitor, SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.support import forked
+from tests.support.commands import SOMA
 
 COUNTER = """cell Counter {
     memory { counts: Map<String, Int> [persistent] }
@@ -29,8 +30,8 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     path = tmp_path / "app.cell"
     path.write_text(COUNTER % (1_000_000, 1_000_000), "utf-8")
     ours, theirs = pty.openpty()
-    process = subprocess.Popen(
-        [sys.executable, "-m", "somac", "verify", "--deep", str(path)],
+    process = forked.Popen(
+        [*SOMA, "verify", "--deep", str(path)],
         stdout=subprocess.PIPE,
         stderr=theirs,
         env={**os.environ, "SOMA_CACHE_DIR": str(tmp_path)},

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from somac.cli.commands import invoke
 from somac.explore.explorer import ProgramExplorer
 from somac.prove.invariants.induction import Induction
 from somac.prove.smt import workers
+from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
 
@@ -22,7 +22,7 @@ PROGRAM = """cell Till {
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
+def output_of(tmp_path, monkeypatch):
     """Runs a command on one core, and returns its output."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
@@ -31,8 +31,7 @@ def soma(tmp_path, monkeypatch, capsys):
     (tmp_path / "app.cell").write_text(PROGRAM)
 
     def run(*arguments):
-        assert invoke([*arguments, "app.cell"]) == 0
-        return "".join(capsys.readouterr())
+        return call_soma(*arguments, "app.cell").check().output
 
     return run
 
@@ -45,28 +44,28 @@ def calls_of(monkeypatch, owner, name):
 
 @pytest.mark.parametrize("form", [[], ["--full"], ["--json"]])
 @pytest.mark.parametrize("option", ["--thorough", "--strict"])
-def test_only_the_default_search_is_short_and_says_so(soma, monkeypatch, form, option):
+def test_only_the_default_search_is_short_and_says_so(output_of, monkeypatch, form, option):
     searches = calls_of(monkeypatch, ProgramExplorer, "search")
-    assert NOTE in soma("verify", *form)
-    assert NOTE not in soma("verify", option, *form)
+    assert NOTE in output_of("verify", *form)
+    assert NOTE not in output_of("verify", option, *form)
     assert [budget.is_short for _, budget, _ in searches] == [True, False]
 
 
-def test_a_program_without_rules_or_policies_has_no_long_search(soma, tmp_path):
+def test_a_program_without_rules_or_policies_has_no_long_search(output_of, tmp_path):
     (tmp_path / "app.cell").write_text(PROGRAM.replace("rule", "// rule"))
-    assert NOTE not in soma("verify")
+    assert NOTE not in output_of("verify")
 
 
-def test_lemmas_are_minimized_only_where_they_are_shown(soma, monkeypatch):
+def test_lemmas_are_minimized_only_where_they_are_shown(output_of, monkeypatch):
     minimized = calls_of(monkeypatch, Induction, "_with_premises")
-    assert "✓ no debt (proved)" in soma("verify")
+    assert "✓ no debt (proved)" in output_of("verify")
     assert not minimized
-    assert "lemmas: !float.has(_id) || float.get(_id) >= 0\n" in soma("verify", "--full")
+    assert "lemmas: !float.has(_id) || float.get(_id) >= 0\n" in output_of("verify", "--full")
 
 
-def test_a_build_does_not_certify_the_proof_of_a_short_run(soma, tmp_path):
-    soma("verify")
-    soma("build", "--verify", "-o", "dist")
+def test_a_build_does_not_certify_the_proof_of_a_short_run(output_of, tmp_path):
+    output_of("verify")
+    output_of("build", "--verify", "-o", "dist")
     [certificate] = (tmp_path / "dist").rglob("certificate.json")
     [rule] = json.loads(certificate.read_text())["verify"]["rules"]
     assert len(json.loads(rule["facts"])["lemmas"]) == 1

@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.compiler.cli.servers import Server, python_module
+from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 
 PROGRAM = """
 cell Coupons {
@@ -18,7 +19,7 @@ cell Coupons {
 @pytest.mark.parametrize("durability", ["ephemeral", "persistent"])
 def test_startup_warns_that_a_restart_loses_states(tmp_path, durability):
     (tmp_path / "app.cell").write_text(PROGRAM % durability)
-    command = [*python_module("somac"), "serve", "app.cell"]
+    command = [*SOMA, "serve", "app.cell"]
     first = Server(command, tmp_path, tmp_path / "data")
     first.call("/redeem/X")
     first.stop()

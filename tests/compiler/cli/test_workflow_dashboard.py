@@ -1,7 +1,6 @@
 """Operators see the steps of a run, and can retry or abort it but not move it."""
 
 import json
-import sys
 from urllib.request import urlopen
 
 import httpx
@@ -14,6 +13,7 @@ from somac.cli.service_commands.top_and_show import entity_lines
 from tests.compiler.cli.hour_ago import MANIFEST, write_program
 from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -39,7 +39,7 @@ def serving(folder, source):
     key = write_program(folder)
     (folder / "soma.toml").write_text(MANIFEST.replace("[auth]", 'edition = "2028"\n[auth]'))
     (folder / "app.cell").write_text(source)
-    command = [sys.executable, "-m", "somac", "serve", "app.cell", "--dashboard-behind-proxy"]
+    command = [*SOMA, "serve", "app.cell", "--dashboard-behind-proxy"]
     running = Server(command, folder, folder / "data")
     running.key = key
     yield running

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 import wave
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.compiler.cli.servers import Server
+from tests.support.commands import SOMA
 
 WALL = """
 cell type Note { text: String  stars: Int }
@@ -47,7 +47,7 @@ def wall(folder: Path, *options: str) -> Iterator[Server]:
         recording.setsampwidth(2)
         recording.setframerate(RATE)
         recording.writeframes(bytes(2 * RATE * SECONDS))
-    command = [sys.executable, "-m", "somac", "serve", "wall.cell", *options]
+    command = [*SOMA, "serve", "wall.cell", *options]
     server = Server(command, folder, folder / "data")
     try:
         yield server

@@ -1,12 +1,10 @@
 """An error at run time is located at the stage of the pipeline that raised it."""
 
-import subprocess
-import sys
-
 import pytest
 
 from somart import App, SomaError
 from somart.core.model.error_location import locate
+from tests.support.commands import run_python, run_soma
 from tests.support.programs import compile_text
 
 PROGRAM = """cell A {
@@ -30,8 +28,8 @@ PROGRAM = """cell A {
 @pytest.mark.parametrize("failing", range(3))
 def test_an_error_names_the_line_of_its_stage(tmp_path, source, failing):
     zeros = (2 if at == failing else 0 for at in range(3))
-    done = soma(tmp_path, PROGRAM % (source, *zeros), "run")
-    assert f"app.cell:{7 + failing}:16" in done.stderr
+    done = run_on_source(tmp_path, PROGRAM % (source, *zeros), "run")
+    assert f"app.cell:{7 + failing}:16" in done.err
 
 
 # The stage that fails is the one whose number is `k`, where the first value has the number 0.
@@ -94,15 +92,10 @@ def failure_position(app, handler, *args):
     return locate(raised.value, app.spec.source_map)[1:3]
 
 
-def python(folder, *args):
-    command = [sys.executable, *args]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120)
-
-
-def soma(folder, source, *args):
+def run_on_source(folder, source, *args):
     (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     (folder / "app.cell").write_text(source, "utf-8")
-    return python(folder, "-m", "somac", *args, "app.cell")
+    return run_soma(*args, "app.cell", cwd=folder)
 
 
 def test_an_error_in_a_nested_pipeline_names_its_stage():
@@ -113,10 +106,10 @@ def test_an_error_in_a_nested_pipeline_names_its_stage():
 
 @pytest.mark.slow
 def test_a_built_package_names_the_same_stages(tmp_path):
-    built = soma(tmp_path, NESTED, "build")
-    assert built.returncode == 0, built.stderr
-    done = python(tmp_path / "dist", "-c", LOCATE_IN_PACKAGE)
-    assert done.stdout.splitlines() == list(map(str, EXPECTED)), done.stderr
+    built = run_on_source(tmp_path, NESTED, "build")
+    assert built.code == 0, built.err
+    done = run_python("-c", LOCATE_IN_PACKAGE, cwd=tmp_path / "dist")
+    assert done.out.splitlines() == list(map(str, EXPECTED)), done.err
 
 
 @pytest.mark.parametrize(
@@ -137,4 +130,4 @@ def test_an_error_is_not_located_at_a_neighbouring_stage(body):
 @pytest.mark.slow
 def test_a_test_names_the_stage(tmp_path):
     source = 'test "a" {\n let n = abs(1\n |> idiv(0)\n |> abs())\n assert n == 1\n}'
-    assert "app.cell:3: |> idiv(0)" in soma(tmp_path, source, "test").stderr
+    assert "app.cell:3: |> idiv(0)" in run_on_source(tmp_path, source, "test").err

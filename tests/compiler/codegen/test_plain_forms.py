@@ -23,7 +23,7 @@ def body(statements: str, edition: str | None = LATEST) -> str:
 
 
 @pytest.mark.parametrize(
-    ("soma", "python"),
+    ("source", "python"),
     [
         ("require a != () else Missing", "if a is None:"),
         ("require a == () else There", "if a is not None:"),
@@ -35,8 +35,8 @@ def body(statements: str, edition: str | None = LATEST) -> str:
         ("let ok = len(s.keys) > 1 if ok != true { print(1) }", "if not ok:"),
     ],
 )
-def test_conditions_are_positive(soma: str, python: str) -> None:
-    assert python in body(soma)
+def test_conditions_are_positive(source: str, python: str) -> None:
+    assert python in body(source)
 
 
 @pytest.mark.parametrize("text", ["await x", "x := 1"])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -14,6 +13,7 @@ from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
 from somac.frontend.source import Source
+from tests.support.commands import SOMA
 
 pytestmark = pytest.mark.slow
 SHOP = """cell Shop {
@@ -112,7 +112,7 @@ class Editor:
 @asynccontextmanager
 async def editing(path: Path) -> AsyncIterator[Editor]:
     client = LanguageClient("test", "1")
-    await client.start_io(sys.executable, "-m", "somac", "lsp")
+    await client.start_io(*SOMA, "lsp")
     try:
         about = lsp.InitializeParams(capabilities=lsp.ClientCapabilities(), root_uri=None)
         await client.initialize_async(about)

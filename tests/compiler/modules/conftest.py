@@ -6,16 +6,14 @@ from pathlib import Path
 import pytest
 
 from somac.check import check
-from somac.cli.commands import invoke
 from somac.load import load
 from somac.manifest import load_manifest
+from tests.support.commands import call_soma, soma_output
 
 MANIFEST = '[package]\nname = "app"\nedition = "2028"\nentry = "main.cell"\n'
 
 
 class Project:
-    def __init__(self, capfd):
-        self.capfd = capfd
 
     def write(self, files, manifest=""):
         Path("soma.toml").write_text(MANIFEST + manifest)
@@ -35,19 +33,17 @@ class Project:
 
     def attempt(self, *words):
         """Return the exit code, the output and the errors of a command."""
-        return invoke(list(words)), *self.capfd.readouterr()
+        return call_soma(*words)
 
     def soma(self, *words):
-        code, out, err = self.attempt(*words)
-        assert code == 0, out + err
-        return out
+        return soma_output(*words)
 
     def run(self, handler="run"):
         return json.loads(self.soma("run", "main.cell", handler))
 
 
 @pytest.fixture
-def project(tmp_path, monkeypatch, capfd):
+def project(tmp_path, monkeypatch):
     (tmp_path / "app").mkdir()
     monkeypatch.chdir(tmp_path / "app")
-    return Project(capfd)
+    return Project()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -16,6 +14,7 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.checks.replica_safety import LARGEST
 from somac.verify.results.report import VerifyReport
+from tests.support.commands import Done, run_soma
 
 
 def chain(size: int, *more: tuple[str, str]) -> Program:
@@ -52,15 +51,8 @@ def test_too_many_terminal_states_are_reported_as_unchecked() -> None:
     assert any("too many to check" in c.message for c in judged(program).checks)
 
 
-def verified(folder: Path, name: str = "app.cell") -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-m", "somac", "verify", name],
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
+def verified(folder: Path, name: str = "app.cell") -> Done:
+    return run_soma("verify", name, cwd=folder)
 
 
 @pytest.mark.soak
@@ -79,13 +71,11 @@ def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None
     """
     (tmp_path / "soma.toml").write_text(toml, "utf-8")
     done = verified(tmp_path)
-    assert done.returncode == 1
-    assert f"✓ {size + 1} states, {size} transitions\n" in done.stdout
-    assert (
-        f"✗ never(state == 's{size - 1}') — violated: state 's{size - 1}' is reach" in done.stdout
-    )
-    assert "Temporal: 4 passed, 1 failed" in done.stderr
-    unexamined = [line for line in done.stderr.splitlines() if "not checked" in line]
+    assert done.code == 1
+    assert f"✓ {size + 1} states, {size} transitions\n" in done.out
+    assert f"✗ never(state == 's{size - 1}') — violated: state 's{size - 1}' is reach" in done.out
+    assert "Temporal: 4 passed, 1 failed" in done.err
+    unexamined = [line for line in done.err.splitlines() if "not checked" in line]
     assert unexamined == [f"  ⚠ not checked: more than {LARGEST} states"]
 
 
@@ -96,8 +86,8 @@ def test_an_error_among_a_hundred_thousand_states_is_one_message(tmp_path: Path)
     text = "cell A { state m {\n" + "\n".join(arrows) + "\n} }"
     (tmp_path / "app.cell").write_text(text, "utf-8")
     done = verified(tmp_path)
-    assert (done.stdout, done.returncode) == ("", 1)
-    assert done.stderr.splitlines() == [
+    assert (done.out, done.code) == ("", 1)
+    assert done.err.splitlines() == [
         "Verifying app.cell...",
         "error: expected '->', found '=>'",
         "  --> app.cell:90002:8",
@@ -113,5 +103,5 @@ def test_an_oversized_file_reports_the_limit(tmp_path: Path) -> None:
     arrows = "\n".join(f"    state_number_{i} -> state_number_{i + 1}" for i in range(100_000))
     (tmp_path / "app.cell").write_text(f"cell A {{ state m {{\n{arrows}\n}} }}", "utf-8")
     done = verified(tmp_path)
-    assert (done.stdout, done.returncode) == ("", 1)
-    assert f"source file is longer than {limits.FILE_CHARACTERS} characters" in done.stderr
+    assert (done.out, done.code) == ("", 1)
+    assert f"source file is longer than {limits.FILE_CHARACTERS} characters" in done.err

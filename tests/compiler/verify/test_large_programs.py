@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import run_command
 from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -18,6 +17,7 @@ from somac.prove.invariants.loop_facts import loop_facts
 from somac.prove.smt import workers
 from somac.prove.smt.solver import Solver
 from somac.reports.rule_search import RuleSearch
+from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
 
@@ -62,8 +62,7 @@ SEAT = "an organisation has a seat"
 class Project:
     """A program of modules that share an audit log, in the working directory."""
 
-    def __init__(self, capsys):
-        self._capsys = capsys
+    def __init__(self):
         Path("lib").mkdir()
         Path("soma.toml").write_text(MANIFEST)
         Path("main.cell").write_text("use lib\n")
@@ -83,8 +82,7 @@ class Project:
             self.write(f"part{number}", PART.replace("#", str(number)))
 
     def soma(self, *arguments):
-        code = run_command(list(arguments))
-        self.out, self.err = self._capsys.readouterr()
+        code, self.out, self.err = call_soma(*arguments)
         return code
 
     def verdicts(self, *options):
@@ -99,7 +97,7 @@ class Project:
 
 
 @pytest.fixture
-def project(tmp_path, monkeypatch, capsys):
+def project(tmp_path, monkeypatch):
     def small_budget(is_short=False):
         return SearchBudget(0.2, states=60, is_short=is_short)
 
@@ -107,7 +105,7 @@ def project(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setattr("somac.explore.SearchBudget", small_budget)
     monkeypatch.setattr(workers, "WORKERS", 1)
-    return Project(capsys)
+    return Project()
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -20,6 +19,7 @@ from somac.verify.results.json_report import json_report
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.commands import SOMA
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 
@@ -95,7 +95,7 @@ def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
 
     def verified() -> str:
         done = subprocess.run(
-            [sys.executable, "-m", "somac", "verify", "app.cell"],
+            [*SOMA, "verify", "app.cell"],
             cwd=tmp_path,
             env={
                 **os.environ,

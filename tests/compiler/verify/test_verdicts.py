@@ -23,6 +23,7 @@ from somac.reports import checked_hints, verdicts
 from somac.reports.rule_search import RuleSearch
 from somac.verify.results.report import VerifyReport
 from somart.core.operations.dashboard.proof_panels import proofs_line
+from tests.support.commands import soma_exit_code
 from tests.support.paths import ROOT
 
 EXAMPLES = ROOT / "examples"
@@ -43,7 +44,7 @@ def till(more="", mark=""):
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
+def small_search(tmp_path, monkeypatch, capsys):
     """Runs a command on a program, with a small search. Returns the exit code and stdout."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
@@ -53,7 +54,7 @@ def soma(tmp_path, monkeypatch, capsys):
         Path("app.cell").write_text(source)
         Path("soma.toml").write_text(f'[package]\nname = "app"\n[verify]\n{settings}')
         if arguments != ("page",):
-            return invoke([*arguments, "app.cell"]), capsys.readouterr().out
+            return soma_exit_code(*arguments, "app.cell"), capsys.readouterr().out
         with monkeypatch.context() as patch:
             patch.setattr(Wanted, "form", lambda *_: "page")
             return verify_files(["app.cell"], Wanted()), capsys.readouterr().out
@@ -66,8 +67,8 @@ def pretend(monkeypatch, **proof):
     monkeypatch.setattr(ProgramProofs, "prove", lambda *_: proofs)
 
 
-def rule_in_json(soma, source, **more):
-    return json.loads(soma(source, "verify", "--json", **more)[1])["rules"][0]
+def rule_in_json(small_search, source, **more):
+    return json.loads(small_search(source, "verify", "--json", **more)[1])["rules"][0]
 
 
 @pytest.mark.slow
@@ -86,24 +87,24 @@ def rule_in_json(soma, source, **more):
     ],
     ids=range(9),
 )
-def test_all_formats_agree(soma, monkeypatch, source, mark, verdict, codes):
+def test_all_formats_agree(small_search, monkeypatch, source, mark, verdict, codes):
     monkeypatch.setattr(RuleSearch, "_candidates", lambda *_: [])  # most of the time
-    code, piped = soma(source, "verify")
+    code, piped = small_search(source, "verify")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
     assert line.endswith(f"({verdict})") if mark in "✓~" else f"  verdict: {verdict}\n" in piped
     assert ("proved" in line) == (verdict == "proved")
-    assert (code, soma(source, "verify", "--strict")[0]) == codes
-    assert rule_in_json(soma, source)["verdict"] == verdict
-    page_code, page = soma(source, "page")
+    assert (code, small_search(source, "verify", "--strict")[0]) == codes
+    assert rule_in_json(small_search, source)["verdict"] == verdict
+    page_code, page = small_search(source, "page")
     assert page_code == code
     assert re.search(rf"{mark} no debt[^(]*\({verdict}", page)
 
 
 @pytest.mark.slow
-def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
+def test_a_build_records_the_verdicts_and_keeps_a_proved_check(small_search):
     source = till('rule "small" (cash.get(_id) ?? 0) < 1', "enforced")
-    code, output = soma(source, "build", "-o", "dist", "--verify")
+    code, output = small_search(source, "build", "-o", "dist", "--verify")
     assert code == 0
     assert output.startswith("built ")
     generated = Path("dist/app/_till_base.py").read_text()
@@ -115,29 +116,29 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
     assert line["text"].endswith("1 proved, 1 violated. `soma verify` fails: small")
 
 
-def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypatch):
+def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(small_search, monkeypatch):
     obstacle = Obstacle("induction", "of `give`", None, 'give("a")', ('cash["a"] = 1',))
     pretend(monkeypatch, obstacle=obstacle)
-    remarks = rule_in_json(soma, till())
+    remarks = rule_in_json(small_search, till())
     assert re.fullmatch(
         r"holds in samples of .* steps, with ids .*sampled values", remarks["message"]
     )
     assert remarks["hint"] == "no proof, because of `give`"  # No node has confirmed that state.
-    assert soma(till(), "verify", settings="require_proof = true")[0] == 1
+    assert small_search(till(), "verify", settings="require_proof = true")[0] == 1
 
 
-def test_a_search_that_times_out_claims_nothing_and_is_not_cached(soma, monkeypatch):
+def test_a_search_that_times_out_claims_nothing_and_is_not_cached(small_search, monkeypatch):
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None))
     with monkeypatch.context() as patch:
         patch.setattr("somac.explore.model.progress.GRACE", -1000)
-        rule = rule_in_json(soma, till())
+        rule = rule_in_json(small_search, till())
     assert rule["verdict"] == "inconclusive"
     assert rule["message"].startswith("a limit on CPU time cut the search short")
-    assert rule_in_json(soma, till())["verdict"] == "tested"
+    assert rule_in_json(small_search, till())["verdict"] == "tested"
 
 
-def test_a_violation_wins_over_a_proof(soma, monkeypatch):
-    soma(till(TAKE), "check")
+def test_a_violation_wins_over_a_proof(small_search, monkeypatch):
+    small_search(till(TAKE), "check")
     pretend(monkeypatch)
     manifest, deep = load_manifest("app.cell")[0], replace(SMALL, is_deep=True)
     [found] = verdicts.with_verdicts(
@@ -146,27 +147,30 @@ def test_a_violation_wins_over_a_proof(soma, monkeypatch):
     assert (found.verdict, found.remarks[0][0]) == ("violated", "bug")
 
 
-def test_the_solver_finds_the_call_that_reaches_a_line(soma):
+def test_the_solver_finds_the_call_that_reaches_a_line(small_search):
     source = till("on odd(id: String, n: Int) { if n * 3 + 1 == 21742 { cash.set(id, -1) } }")
-    [call] = rule_in_json(soma, source)["calls"]
+    [call] = rule_in_json(small_search, source)["calls"]
     assert call.endswith(" 7247")
 
 
-def test_a_rule_in_the_manifest_cannot_be_enforced(soma):
-    assert soma(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0] == 1
+def test_a_rule_in_the_manifest_cannot_be_enforced(small_search):
+    assert (
+        small_search(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0]
+        == 1
+    )
 
 
 @pytest.mark.slow
-def test_duplicate_findings_share_a_number(soma):
+def test_duplicate_findings_share_a_number(small_search):
     rules = 'rule "b" (cash.get(_id) ?? 0) > -1  rule "c" (cash.get(_id) ?? 0) < 1'
-    page = soma(till(f"{HIDDEN} {rules}"), "page")[1]
+    page = small_search(till(f"{HIDDEN} {rules}"), "page")[1]
     assert re.findall(r"^ +(\d) [⚠✗]", page, re.MULTILINE) == ["1", "2"]
     assert page.count("(inconclusive, see 2)") == 2
 
 
-def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(soma):
+def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(small_search):
     source = (Path(__file__).parent / "elusive/release-never-succeeds/app.cell").read_text()
-    run = partial(soma, source, settings='after.held.eventually = ["free"]')
+    run = partial(small_search, source, settings='after.held.eventually = ["free"]')
     assert re.search("⚠ after.* — an entity remains in 'held'", run("verify")[1])
     assert "eventually free (inconclusive, see 1)" in run("page")[1]
     assert (run("verify")[0], run("verify", "--strict")[0]) == (0, 1)
@@ -190,9 +194,11 @@ SEATS = """cell Seats {
         ("strong", "taken.get(_id) != false", "survives `consistency: strong`, and would", True),
     ],
 )
-def test_a_rule_is_checked_against_the_consistency_level(soma, level, rule, wanted, has_note):
+def test_a_rule_is_checked_against_the_consistency_level(
+    small_search, level, rule, wanted, has_note
+):
     source = SEATS.replace("LEVEL", level).replace("RULE", rule)
-    report = json.loads(soma(source, "verify", "--json")[1])
+    report = json.loads(small_search(source, "verify", "--json")[1])
     found = report["rules"][0]
     assert found["replicas"].startswith(wanted)
     assert any("# on n2" in call for call in found.get("calls", ())) == ("not" in wanted)
@@ -200,8 +206,8 @@ def test_a_rule_is_checked_against_the_consistency_level(soma, level, rule, want
 
 
 @pytest.mark.slow
-def test_a_cached_result_does_not_load_the_solver(soma):
-    soma(till(), "check")
+def test_a_cached_result_does_not_load_the_solver(small_search):
+    small_search(till(), "check")
     code = (
         "import sys; from somac.cli.commands import invoke; invoke(['verify', 'app.cell']);"
         " print('z3' in sys.modules)"
@@ -230,7 +236,7 @@ def test_the_business_rules_of_the_examples_are_proved(name):
     ],
 )
 def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
-    soma, monkeypatch, capsys, command, mark, edition, code
+    small_search, monkeypatch, capsys, command, mark, edition, code
 ):
     import z3
 
@@ -259,28 +265,35 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
         ("", 'rules = { r = "for n in cash where n < 0 { n > cahs }" }'),
     ],
 )
-def test_a_rule_that_names_something_unknown_fails(soma, more, settings):
-    code, piped = soma(till(more), "verify", settings=settings)
+def test_a_rule_that_names_something_unknown_fails(small_search, more, settings):
+    code, piped = small_search(till(more), "verify", settings=settings)
     assert code == 1
     assert "✗ r — not explored: undefined " in piped
 
 
-def test_a_vacuous_rule_is_inconclusive(soma, monkeypatch):
+def test_a_vacuous_rule_is_inconclusive(small_search, monkeypatch):
     pretend(monkeypatch, vacuous="it never applies")
-    assert "⚠ no debt — it never applies" in soma(till(), "verify")[1]
-    assert (soma(till(), "verify")[0], soma(till(), "verify", "--strict")[0]) == (0, 1)
+    assert "⚠ no debt — it never applies" in small_search(till(), "verify")[1]
+    assert (small_search(till(), "verify")[0], small_search(till(), "verify", "--strict")[0]) == (
+        0,
+        1,
+    )
 
 
-def test_a_suggested_rule_is_shown_on_one_line(soma, monkeypatch):
+def test_a_suggested_rule_is_shown_on_one_line(small_search, monkeypatch):
     rule = f'rule "{"long " * 30}" true'
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None, "give()", suggestion=rule))
     monkeypatch.setattr(checked_hints, "is_helpful", lambda *_: True)
-    assert f"      add: {rule}\n" in soma(till(), "page")[1]
+    assert f"      add: {rule}\n" in small_search(till(), "page")[1]
 
 
 @pytest.mark.slow
-def test_verdicts_arrive_before_the_report_in_which_rules_come_first(soma, monkeypatch, capsys):
-    soma(till('rule "few" cash.len < 1  scale { replicas: 3, consistency: strong }'), "check")
+def test_verdicts_arrive_before_the_report_in_which_rules_come_first(
+    small_search, monkeypatch, capsys
+):
+    small_search(
+        till('rule "few" cash.len < 1  scale { replicas: 3, consistency: strong }'), "check"
+    )
 
     def last_rounds(*args, original=RuleSearch.last_rounds):
         result = original(*args)

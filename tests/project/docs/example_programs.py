@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
 from somac.frontend.catalogue.builtins import BUILTINS
 from somac.reference.entries import BuiltinDoc
 from somac.reference.page import ROWS, SETTING
 from tests.project.docs.pages import MANIFEST
-from tests.support import forked
+from tests.support.commands import run_soma
 
 EXAMPLE = re.compile(r"```soma\n((?:(?!```).)*)```\n```output\n(.*?)```", re.S)
 
@@ -26,18 +25,11 @@ def check_example(text: str, expected: str, tmp_path: Path) -> None:
     """Run an example of the manual, and compare what it prints."""
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
     (tmp_path / "page.cell").write_text(complete_program(text), encoding="utf-8")
-    done = forked.run(
-        [sys.executable, "-m", "somac", "run", "page.cell"],
-        cwd=tmp_path,
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
-    printed = done.stdout
+    done = run_soma("run", "page.cell", cwd=tmp_path)
+    printed = done.out
     if not text.startswith("cell") and printed.endswith("null\n") and "null\n" not in expected[-5:]:
         printed = printed[: -len("null\n")]  # a body that ends in print yields ()
-    assert (done.stderr, printed) == ("", expected)
+    assert (done.err, printed) == ("", expected)
 
 
 MARK = "--- "

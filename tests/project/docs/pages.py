@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.paths import ROOT, TESTS
 from tests.support.ports import free_port
 
@@ -92,7 +93,7 @@ class Shell:
         """Return a command that can be forked, if this one only calls the tests' own `soma`."""
         is_own = self.environment["PATH"].startswith(str(Path(sys.executable).parent))
         if is_own and PLAIN_SOMA.fullmatch(command):
-            return [sys.executable, "-m", "somac", *command.split()[1:]]
+            return [*SOMA, *command.split()[1:]]
         return []
 
     def run(self, command: str, terminal: bool = False) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
 import pytest
@@ -15,7 +14,7 @@ from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import page
 from tests.project.docs.example_programs import MARK, builtins_program
 from tests.project.docs.pages import MANIFEST, Shell
-from tests.support import forked
+from tests.support.commands import run_soma
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "reference" / "builtins.md"
@@ -76,18 +75,10 @@ def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Pat
     try:
         if not deprecated:
             shell.run("soma serve served.cell -p 8080 --data served &")
-        done = forked.run(
-            [sys.executable, "-m", "somac", "run", "page.cell"],
-            cwd=tmp_path,
-            input="tea",
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
+        done = run_soma("run", "page.cell", cwd=tmp_path, stdin="tea")
     finally:
         shell.stop()
-    assert done.returncode == 0, done.stderr
-    results = re.findall(rf"(.*?)\n?{MARK}(\w+)\n", done.stdout, re.S)
+    assert done.code == 0, done.err
+    results = re.findall(rf"(.*?)\n?{MARK}(\w+)\n", done.out, re.S)
     wanted = {entry.name: shell.ported(entry.result) for entry in examples}
     assert {name: result for result, name in results} == wanted

@@ -18,14 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.project.docs.pages import (
-    COMMAND_SECONDS,
-    LINK,
-    MANIFEST,
-    SHELLS,
-    fences,
-    type_pages,
-)
+from tests.project.docs.pages import COMMAND_SECONDS, LINK, MANIFEST, SHELLS, fences, type_pages
 from tests.support.paths import ROOT, TESTS
 
 PAGES = [

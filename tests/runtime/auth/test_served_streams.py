@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import socket
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -26,6 +25,7 @@ from wsproto.events import (
 
 from somart.core.http.auth.api_keys import add_to_file, new_key
 from tests.support import forked
+from tests.support.commands import SOMA
 
 HALL = """
 cell Hall {
@@ -52,7 +52,7 @@ class Node:
         self.keys = folder / "api.keys"
         self.keys.touch()
         self.process = forked.Popen(
-            [sys.executable, "-m", "somac", "serve", "hall.cell", "-p", "0"],
+            [*SOMA, "serve", "hall.cell", "-p", "0"],
             cwd=folder,
             stderr=subprocess.PIPE,
             text=True,

@@ -1,12 +1,9 @@
 """`[enforced]` rules: their syntax, which ids are checked, and every kind of transaction."""
 
-from pathlib import Path
-
 import pytest
 import trio
 
 from somac.check.contracts.enforced_rules import enforcement_errors
-from somac.cli.commands import invoke
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
@@ -123,18 +120,7 @@ def test_clients_operators_and_python_callers_are_all_checked():
     assert_rejected(from_python)
 
 
-@pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-
-    def run(source, command, *arguments):
-        Path("app.cell").write_text(source)
-        return invoke([command, "app.cell", *arguments]), "".join(capsys.readouterr())
-
-    return run
-
-
-def test_tests_jobs_and_timers_are_checked(soma):
+def test_tests_jobs_and_timers_are_checked(soma_on):
     more = """on enqueue() { later book("j", 1, 2) [tries 1] }
         every 1min { book("t", 1, 2) }
         on booked()"""
@@ -143,15 +129,18 @@ def test_tests_jobs_and_timers_are_checked(soma):
         test "handler" { assert try { book("a", 1, 2) }.error |> contains("violated") }
         test "background" { enqueue()  let ran = try { advance(2min) }  assert booked() == [] }
     }"""
-    status, output = soma(shop(BALANCED).replace("on booked()", more) + tests, "test")
-    assert (status, output.splitlines()[-1]) == (0, "3 tests: 3 passed, 0 failed"), output
+    done = soma_on(shop(BALANCED).replace("on booked()", more) + tests, "test")
+    assert (done.code, done.output.splitlines()[-1]) == (
+        0,
+        "3 tests: 3 passed, 0 failed",
+    ), done.output
 
 
 @pytest.mark.slow
-def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma):
-    assert soma(SHOP.replace("RULE", ""), "run", "book", "a", "1", "2")[0] == 0
+def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma_on):
+    assert soma_on(SHOP.replace("RULE", ""), "run", "book", "a", "1", "2").code == 0
     calls = (("b", "1", "1"), ("a", "1", "3"), ("a", "3", "3"))
-    assert [soma(shop(BALANCED), "run", "book", *call)[0] for call in calls] == [0, 1, 0]
+    assert [soma_on(shop(BALANCED), "run", "book", *call).code for call in calls] == [0, 1, 0]
 
 
 @pytest.mark.parametrize(
@@ -169,14 +158,14 @@ def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma):
         ("state order", "scale { replicas: 3, consistency: causal } state order", "E116"),
     ],
 )
-def test_an_unenforceable_rule_is_rejected(soma, old, new, code):
+def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     source = shop(BALANCED).replace(old, new, 1)
     assert [
         found.code for found in enforcement_errors(load_text(source, edition=LATEST).program)
     ] == [code]
-    status, output = soma(source, "run", "booked")
-    assert status == 1
-    assert 'rule "r" cannot be enforced' in output
+    done = soma_on(source, "run", "booked")
+    assert done.code == 1
+    assert 'rule "r" cannot be enforced' in done.output
 
 
 @pytest.mark.parametrize(

@@ -38,10 +38,7 @@ from tests.runtime.core.index_scenarios import (
     unusable,
 )
 from tests.support.programs import compile_text
-from tests.system.simulation.index_audit import (
-    drop_stored_indexes,
-    indexes_of,
-)
+from tests.system.simulation.index_audit import drop_stored_indexes, indexes_of
 
 SHOP = compile_text(TEXT)
 STORED = compile_text(

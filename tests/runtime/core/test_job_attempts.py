@@ -19,11 +19,7 @@ from somart.core.context.job_context import ATTEMPT
 from somart.core.jobs.job_admin import list_jobs
 from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.hints import hinted
-from tests.runtime.core.job_cluster import (
-    NODE,
-    run,
-    source,
-)
+from tests.runtime.core.job_cluster import NODE, run, source
 
 __all__ = ["run"]  # fixtures
 

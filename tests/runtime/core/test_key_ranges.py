@@ -4,7 +4,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.cli.commands import invoke
 from somart import ops
 from somart.core.model.query import KEY
 from somart.core.txn.slots.key_ranges import string_bounds
@@ -33,14 +32,10 @@ def test_string_bounds_are_exact(key, op, bound):
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-
+def output_of(soma_on):
     def run(body, command="run", key="(Int, String, Int)", more=""):
         memory = f"memory {{ s: Map<{key}, Int> [persistent] {more} }}"
-        (tmp_path / "app.cell").write_text(f"cell A {{ {memory} on run() {{ {body} }} }}")
-        invoke([command, "app.cell"])
-        return "".join(capsys.readouterr()).strip()
+        return soma_on(f"cell A {{ {memory} on run() {{ {body} }} }}", command).output.strip()
 
     return run
 
@@ -61,14 +56,14 @@ CONDITIONS = [
 
 
 @pytest.mark.slow
-def test_a_range_gives_the_result_of_a_scan(soma):
+def test_a_range_gives_the_result_of_a_scan(output_of):
     compare = "".join(
         f"""print(try {{ s.keys |> filter(k => {test}){end} }}
               == try {{ all |> filter(k => {test}){end} }})\n"""
         for test in CONDITIONS
         for end in ("", " |> take(2)")
     )
-    output = soma(f"""
+    output = output_of(f"""
         for a in [10, 9, -1, -10] {{ for b in ["", "a", "a b", "b"] {{ for c in [1, 2] {{
             s.set((a, b, c), c) }} }} }}
         let all = s.keys + []
@@ -77,29 +72,29 @@ def test_a_range_gives_the_result_of_a_scan(soma):
     assert output.splitlines() == ["true"] * 2 * len(CONDITIONS) + ['[-10, "", 1]']
 
 
-def test_explain_shows_the_range(soma):
-    plan = soma("s.keys |> filter(k => k[0] == 1 && k[2] == 3)", "explain")
+def test_explain_shows_the_range(output_of):
+    plan = output_of("s.keys |> filter(k => k[0] == 1 && k[2] == 3)", "explain")
     assert "reads the keys with key[0] == 1 and key[2] == 3\n" in plan
-    plan = soma('s.keys |> count(k => starts_with(k, "a"))', "explain", "String")
+    plan = output_of('s.keys |> count(k => starts_with(k, "a"))', "explain", "String")
     assert 'counts the keys with starts_with(key, "a")' in plan
 
 
 @pytest.mark.parametrize("key", ['"1/a/2"', '(1, "a")', '("1", "a", 2)', "(1, (), 2)"])
-def test_a_key_of_the_wrong_shape_is_an_error(soma, key):
-    output = soma(f"s.get(from_json(to_json({key})))")
+def test_a_key_of_the_wrong_shape_is_an_error(output_of, key):
+    output = output_of(f"s.get(from_json(to_json({key})))")
     assert "a key of slot 's' is (Int, String, Int), got" in output
 
 
-def test_invariants_and_batches_see_components(soma):
+def test_invariants_and_batches_see_components(output_of):
     body = """s.set((1, "a", 1), 1)
         each 1 k in s.keys { s.set(k, s.get(k) - 2) }"""
-    output = soma(body, more="invariant s.get(_key) >= 0")
+    output = output_of(body, more="invariant s.get(_key) >= 0")
     assert "violated on 's' after set([1, \"a\", 1])" in output
 
 
-def test_keys_of_an_earlier_type_are_reported(soma):
-    soma('s.set("old", 1)', key="String")
-    assert 'holds the key "old"' in soma("s.keys")
+def test_keys_of_an_earlier_type_are_reported(output_of):
+    output_of('s.set("old", 1)', key="String")
+    assert 'holds the key "old"' in output_of("s.keys")
 
 
 PAGES = [
@@ -112,7 +107,7 @@ PAGES = [
 
 
 @pytest.mark.slow
-def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
+def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(output_of):
     compare = "".join(
         f"""let all = ({rows}) + []
         print(try {{ {rows} |> drop(at.skip) |> take(most) }}
@@ -124,6 +119,6 @@ def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
             let at = map("skip", skip)
             for most in from_json("[0, 3, -1, null]") {{ {compare} }} }}"""
     more = "t: Map<String, Map>"
-    assert soma(body, more=more).split() == ["true"] * 20 * len(PAGES) + ["null"]
-    plans = soma(body, "explain", more=more)
+    assert output_of(body, more=more).split() == ["true"] * 20 * len(PAGES) + ["null"]
+    plans = output_of(body, "explain", more=more)
     assert plans.count("reads the first at.skip + most") == len(PAGES)

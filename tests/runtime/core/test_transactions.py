@@ -27,6 +27,7 @@ from somart.core.backends.sqlite.database import Database, storage_error
 from somart.core.model.slot_properties import PLAIN
 from tests.runtime.core.bank_program import BANK
 from tests.runtime.core.gauge_program import Clock
+from tests.support import forked
 
 Start = Callable[..., App]
 
@@ -368,7 +369,7 @@ def test_acknowledged_writes_survive_sigkill(tmp_path: Path) -> None:
     acknowledged = 0
     for _ in range(3):
         arguments = [str(tmp_path), str(acknowledged)]
-        with subprocess.Popen(
+        with forked.Popen(
             [sys.executable, "-c", CHILD, *arguments], stdout=subprocess.PIPE, text=True
         ) as child:
             assert child.stdout is not None

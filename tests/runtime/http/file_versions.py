@@ -1,11 +1,9 @@
 """Fixtures that serve successive versions of a program with files."""
 
-import subprocess
-import sys
-
 import pytest
 
 from tests.runtime.http.drive_nodes import Drive
+from tests.support.commands import run_soma
 
 
 @pytest.fixture(autouse=True)
@@ -22,10 +20,9 @@ def start(folder, text, url=None, name="node"):
 
 
 def failure_of(*words):
-    command = [sys.executable, "-m", "somac", *words]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert ended.returncode != 0, ended.stdout
-    return ended.stdout + ended.stderr
+    ended = run_soma(*words)
+    assert ended.code != 0, ended.out
+    return ended.out + ended.err
 
 
 def failed_start(folder, text):

@@ -8,7 +8,6 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,6 +16,7 @@ import pytest
 
 from tests.runtime.http.socket_nodes import HANDSHAKE, RunningNode, node, read_until
 from tests.support.browser import CHROMIUM, opened_browser
+from tests.support.commands import SOMA, run_soma
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -150,7 +150,7 @@ def test_a_browser_logs_in_and_opens_a_websocket_over_tls(tmp_path: Path) -> Non
     certify = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=club"
     files = ["-keyout", "tls.pem", "-out", "tls.pem"]
     subprocess.run([*certify.split(), *files], cwd=tmp_path, check=True, capture_output=True)
-    serve = [sys.executable, "-m", "somac", "serve", str(tmp_path / "club.cell")]
+    serve = [*SOMA, "serve", str(tmp_path / "club.cell")]
     with (
         node(tmp_path / "data", program=serve) as running,
         nginx_before(running, tmp_path) as port,
@@ -171,9 +171,8 @@ def test_a_browser_logs_in_and_opens_a_websocket_over_tls(tmp_path: Path) -> Non
 def test_a_bare_proxy_does_not_publish_the_dashboard_in_edition_2028(tmp_path: Path) -> None:
     (tmp_path / "club.cell").write_text(CLUB)
     (tmp_path / "soma.toml").write_text('[package]\nname = "club"\nedition = "2028"\n')
-    soma = [sys.executable, "-m", "somac"]
     with (
-        node(tmp_path / "data", program=[*soma, "serve", str(tmp_path / "club.cell")]) as running,
+        node(tmp_path / "data", program=[*SOMA, "serve", str(tmp_path / "club.cell")]) as running,
         nginx_before(running, tmp_path, bare=True) as port,
         opened_browser() as browser,
     ):
@@ -183,4 +182,4 @@ def test_a_bare_proxy_does_not_publish_the_dashboard_in_edition_2028(tmp_path: P
         with page.expect_response("**/events") as updates:
             page.goto(running.line("dashboard:").split()[-1])
         assert updates.value.status == 200
-        subprocess.run([*soma, "top", f"localhost:{running.port}"], check=True, capture_output=True)
+        run_soma("top", f"localhost:{running.port}").check()

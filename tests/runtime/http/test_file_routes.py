@@ -6,7 +6,6 @@ import json
 import httpx
 import pytest
 
-from somac.cli import run_command
 from somart.asgi import AsgiApp
 from somart.core.http.routes.file_response import byte_range
 from tests.support.programs import compile_text
@@ -58,21 +57,10 @@ test "a streamed file is used like any other" {
 """
 
 
-@pytest.fixture
-def soma(tmp_path, monkeypatch, capfd):
-    def run(command, text=ALBUM, manifest=MANIFEST):
-        (tmp_path / "soma.toml").write_text(manifest)
-        (tmp_path / "app.cell").write_text(text)
-        monkeypatch.chdir(tmp_path)
-        return run_command([command, "app.cell"]), "".join(capfd.readouterr())
-
-    return run
-
-
-def test_a_test_block_streams_files_and_openapi_describes_them(soma):
-    status, output = soma("test")
-    assert status == 0, output
-    paths = next(json.loads(line) for line in output.splitlines() if line.startswith("{"))
+def test_a_test_block_streams_files_and_openapi_describes_them(soma_on):
+    done = soma_on(ALBUM, "test", manifest=MANIFEST)
+    assert done.code == 0, done.output
+    paths = next(json.loads(line) for line in done.output.splitlines() if line.startswith("{"))
     body = paths["/photos/{name}"]["put"]["requestBody"]
     assert body["description"] == "At most 10 bytes."
     assert set(body["content"]) == {"multipart/form-data", "application/octet-stream"}
@@ -81,10 +69,12 @@ def test_a_test_block_streams_files_and_openapi_describes_them(soma):
 
 
 @pytest.mark.slow
-def test_the_prover_treats_a_streamed_content_as_bytes(soma):
-    status, output = soma("verify")
-    assert status == 0, output
-    assert any("photos are not empty" in line and "proved" in line for line in output.splitlines())
+def test_the_prover_treats_a_streamed_content_as_bytes(soma_on):
+    done = soma_on(ALBUM, "verify", manifest=MANIFEST)
+    assert done.code == 0, done.output
+    assert any(
+        "photos are not empty" in line and "proved" in line for line in done.output.splitlines()
+    )
 
 
 @pytest.mark.parametrize(
@@ -96,14 +86,16 @@ def test_the_prover_treats_a_streamed_content_as_bytes(soma):
         ('POST "/a", signed(hook), max_body("1MiB")', "a signed body is not streamed"),
     ],
 )
-def test_a_limit_that_cannot_apply_is_an_error(soma, annotations, message):
-    status, output = soma("check", f"cell A {{ on add(file: File) [{annotations}] {{ 1 }} }}")
-    assert (status, message in output) == (1, True), output
+def test_a_limit_that_cannot_apply_is_an_error(soma_on, annotations, message):
+    done = soma_on(
+        f"cell A {{ on add(file: File) [{annotations}] {{ 1 }} }}", "check", manifest=MANIFEST
+    )
+    assert (done.code, message in done.output) == (1, True), done.output
 
 
-def test_a_size_in_the_manifest_is_validated(soma):
-    status, output = soma("check", "cell A { }", MANIFEST + '[serve]\nmax_body = "much"\n')
-    assert (status, 'a size like "256MiB"' in output) == (1, True), output
+def test_a_size_in_the_manifest_is_validated(soma_on):
+    done = soma_on("cell A { }", "check", manifest=MANIFEST + '[serve]\nmax_body = "much"\n')
+    assert (done.code, 'a size like "256MiB"' in done.output) == (1, True), done.output
 
 
 @pytest.mark.parametrize(
@@ -146,7 +138,7 @@ def test_an_asgi_server_streams_files_too(tmp_path, monkeypatch):
     assert is_whole
 
 
-def test_a_streamed_file_needs_the_first_database(soma):
+def test_a_streamed_file_needs_the_first_database(soma_on):
     text = """cell type Doc { file: File }
     cell Drive {
         memory { docs: Map<String, Doc> [persistent] }
@@ -155,12 +147,12 @@ def test_a_streamed_file_needs_the_first_database(soma):
             docs.set(id, { file })
         }
     }"""
-    status, output = soma("check", text)
-    assert (status, "for the slot's streamed files" in output) == (1, True), output
-    assert soma("check", text.replace('max_body("1MiB"), ', ""))[0] == 0
+    done = soma_on(text, "check", manifest=MANIFEST)
+    assert (done.code, "for the slot's streamed files" in done.output) == (1, True), done.output
+    assert soma_on(text.replace('max_body("1MiB"), ', ""), "check", manifest=MANIFEST).code == 0
 
 
-def test_a_job_with_a_streamed_file_needs_the_first_database(soma):
+def test_a_job_with_a_streamed_file_needs_the_first_database(soma_on):
     text = """cell Drive {
         memory { sums: Map<String, String> [persistent] }
         scale { replicas: 2, shard: sums, consistency: strong }
@@ -169,10 +161,10 @@ def test_a_job_with_a_streamed_file_needs_the_first_database(soma):
         }
         on _scan(id: String, file: File) [single_shard] { sums.set(id, md5(file.content)) }
     }"""
-    output = soma("check", text)[1]
+    output = soma_on(text, "check", manifest=MANIFEST).output
     assert "for the job's streamed files" in output
     assert "for its streamed files" in output
-    assert soma("check", text.replace('max_body("1MiB"), ', ""))[0] == 0
+    assert soma_on(text.replace('max_body("1MiB"), ', ""), "check", manifest=MANIFEST).code == 0
 
 
 @pytest.mark.slow
@@ -194,7 +186,7 @@ def test_an_embedding_program_gets_a_large_file_back(tmp_path, monkeypatch):
     assert asyncio.run(exchange()) == [True, True]
 
 
-def test_a_test_block_reads_joins_and_stubs_files(soma):
+def test_a_test_block_reads_joins_and_stubs_files(soma_on):
     text = """cell A {
         memory { files: Map<Int, File> [persistent] }
         on relay(file: File) [PUT "/f", max_body("1MiB")] {
@@ -212,5 +204,5 @@ def test_a_test_block_reads_joins_and_stubs_files(soma):
         assert join_files([stored(2), stored(1)]).content.text == "teapottea"
         assert send_request("PUT", "/f", { body: stored(1) }).status == 200
     }"""
-    status, output = soma("test", text)
-    assert status == 0, output
+    done = soma_on(text, "test", manifest=MANIFEST)
+    assert done.code == 0, done.output

@@ -20,6 +20,7 @@ from somart.core.node.options import make_parser, options_of
 from somart.core.node.process import main
 from tests.runtime.http.socket_nodes import HANDSHAKE, node, read_until, said
 from tests.support import forked
+from tests.support.commands import SOMA
 
 
 @pytest.mark.slow
@@ -31,7 +32,7 @@ def test_the_banner_omits_generated_handlers(tmp_path: Path) -> None:
         migrate 1 { convert m(row: Int) { row + 1 } }
         on ws(message: String) { message }
     }""")
-    command = (sys.executable, "-m", "somac", "serve", str(source))
+    command = (*SOMA, "serve", str(source))
     with node(tmp_path / "data", program=command) as running:
         assert running.line("handlers:") == "handlers: [ws]"
 
@@ -42,7 +43,7 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
             on ws(message: String) { message } }
         cell H { on help() { 1 } }
         cell B { on b() [GET "/b"] { 2 } }""")
-    command = (sys.executable, "-m", "somac", "serve", str(source))
+    command = (*SOMA, "serve", str(source))
     with node(tmp_path / "data", program=command) as running:
         listed = [one for one in running.lines if one.startswith(("cell:", "handlers:"))]
         assert listed == ["cell: A", "handlers: [a, ws]", "cell: B", "handlers: [b]"]

@@ -7,15 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.runtime.http.drive_nodes import (
-    ANN,
-    LARGE,
-    MIB,
-    SMALL,
-    Drive,
-    backend,
-    start,
-)
+from tests.runtime.http.drive_nodes import ANN, LARGE, MIB, SMALL, Drive, backend, start
 from tests.support.waiting import wait_until
 
 __all__ = ["backend", "start"]  # fixtures

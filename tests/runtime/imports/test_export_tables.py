@@ -2,7 +2,6 @@
 
 import math
 import signal
-import subprocess
 import sys
 from decimal import Decimal
 
@@ -14,6 +13,7 @@ from somac.cli.data_commands.export import ExportOptions, export_data, output_of
 from somart.core.values import Variant
 from tests.runtime.imports.adopted_projects import connect, execute
 from tests.runtime.imports.import_service import Service
+from tests.support import forked
 
 pytestmark = pytest.mark.slow
 
@@ -218,7 +218,7 @@ def test_a_kill_leaves_the_earlier_copy_whole(backups, copy):
 
     assert export(backups[0], copy) == 0
     before = contents()
-    killed = subprocess.run([sys.executable, "-c", KILLED, backups[1], copy], check=False)
+    killed = forked.run([sys.executable, "-c", KILLED, backups[1], copy], check=False)
     assert killed.returncode == -signal.SIGKILL
     assert contents() == before
     assert export(backups[1], copy) == 0

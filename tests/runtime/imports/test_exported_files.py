@@ -8,8 +8,8 @@ from random import Random
 import httpx
 import pytest
 
-from somac.cli import run_command
 from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.commands import soma_exit_code
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -54,10 +54,6 @@ def serving(folder, *options, source=PROGRAM, url=""):
         yield api, node.address
 
 
-def soma(*words):
-    return run_command(list(map(str, words)))
-
-
 def contents(api, path=""):
     return {key: api.get(f"/{key}{path}").content for key in CONTENTS}
 
@@ -70,13 +66,16 @@ def test_deleted_files_come_back_from_every_format(backend, request, tmp_path, c
     with serving(tmp_path, source=source, url=url) as (api, address):
         for form in ("sqlite", "jsonl", "csv"):
             output = tmp_path / f"monday.{form}"
-            assert soma("export", *(database or [address]), "--format", form, "-o", output) == 0
+            assert (
+                soma_exit_code("export", *(database or [address]), "--format", form, "-o", output)
+                == 0
+            )
             folder = output / "files" if form == "csv" else tmp_path / f"{output.name}.files"
             assert {key: (folder / name).read_bytes() for key, name in DIGESTS.items()} == CONTENTS
             api.delete("/1")
             api.delete("/2")
             (folder / DIGESTS[3]).write_bytes(b"other")  # the file of a stored row is not sent
-            assert soma("import", address, output, *database) == 0
+            assert soma_exit_code("import", address, output, *database) == 0
             assert "imported 4 rows (2 already stored, 0 rejected)" in capsys.readouterr().out
             assert contents(api) == contents(api, "/page") == CONTENTS
 
@@ -84,20 +83,20 @@ def test_deleted_files_come_back_from_every_format(backend, request, tmp_path, c
 def test_a_missing_or_damaged_file_stores_no_row(tmp_path, capsys):
     output, folder = tmp_path / "monday.jsonl", tmp_path / "elsewhere"
     with serving(tmp_path) as (api, address):
-        assert soma("export", address, "-o", output, "--file-dir", folder) == 0
+        assert soma_exit_code("export", address, "-o", output, "--file-dir", folder) == 0
         api.delete("/3")
-        assert soma("import", address, output) == 1
+        assert soma_exit_code("import", address, output) == 1
         assert "is missing (see --file-dir)" in capsys.readouterr().err
         command = ["import", address, output, "--file-dir", folder]
-        assert soma(*command, "--dry-run", "--program", tmp_path / "app.cell") == 0
+        assert soma_exit_code(*command, "--dry-run", "--program", tmp_path / "app.cell") == 0
         (folder / DIGESTS[3]).write_bytes(b"other")
-        assert soma(*command) == 1
+        assert soma_exit_code(*command) == 1
         assert "is damaged" in capsys.readouterr().err
         assert api.get("/3").status_code == 404
 
         (folder / DIGESTS[3]).write_bytes(CONTENTS[3])
         output.write_text(output.read_text().replace('"Lease"', '"Edited"'))
-        assert soma(*command, "--existing", "replace") == 0
+        assert soma_exit_code(*command, "--existing", "replace") == 0
         assert contents(api, "/page") == CONTENTS
 
 
@@ -105,23 +104,27 @@ def test_encrypted_files_need_the_key(tmp_path, capsys):
     source = PROGRAM.replace("[persistent]", "[persistent, encrypted]", 1)
     key = tmp_path / "a" / ".soma_data" / "soma.key"
     with serving(tmp_path, "--data", str(key.parent), source=source) as (_, address):
-        assert soma("export", address, "-o", tmp_path / "sealed.jsonl") == 0
+        assert soma_exit_code("export", address, "-o", tmp_path / "sealed.jsonl") == 0
         assert "2 of the rows' files are not exported: pass --key-file" in capsys.readouterr().err
-        assert soma("export", address, "-o", tmp_path / "open.jsonl", "--key-file", key) == 0
+        assert (
+            soma_exit_code("export", address, "-o", tmp_path / "open.jsonl", "--key-file", key) == 0
+        )
     assert (tmp_path / "open.jsonl.files" / DIGESTS[1]).read_bytes() == CONTENTS[1]
 
 
 def test_neither_command_holds_a_file_in_memory(tmp_path):
     large = Random(2).randbytes(32 * 2**20)
     with serving(tmp_path) as (api, address):
-        assert soma("export", address, "-o", tmp_path / "small.db") == 0  # loads the modules
-        assert soma("import", address, tmp_path / "small.db") == 0
+        assert (
+            soma_exit_code("export", address, "-o", tmp_path / "small.db") == 0
+        )  # loads the modules
+        assert soma_exit_code("import", address, tmp_path / "small.db") == 0
         api.put("/1", content=large)
         tracemalloc.start()
         try:
-            assert soma("export", address, "-o", tmp_path / "large.db") == 0
+            assert soma_exit_code("export", address, "-o", tmp_path / "large.db") == 0
             api.delete("/1")
-            assert soma("import", address, tmp_path / "large.db") == 0
+            assert soma_exit_code("import", address, tmp_path / "large.db") == 0
             _, peak = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()

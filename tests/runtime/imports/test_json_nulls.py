@@ -1,27 +1,25 @@
 """JSON's null is a lossy conversion in a column that can also be NULL."""
 
 import sqlite3
-import subprocess
-import sys
 from contextlib import closing
 
 import pytest
 
+from tests.support.commands import run_soma
+
 
 @pytest.mark.slow
 def test_a_json_null_stops_the_import_until_its_loss_is_accepted(tmp_path):
-    def soma(*words):
-        command = [sys.executable, "-m", "somac", *words]
-        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
-
     with closing(sqlite3.connect(tmp_path / "old.db")) as source:
         source.execute("create table notes (id integer primary key, extra json)")
         source.executescript("insert into notes values (1, 'null'), (2, NULL), (3, '[1]')")
-    assert soma("new", "app", "--from", "old.db").returncode == 0
+    assert run_soma("new", "app", "--from", "old.db", cwd=tmp_path).code == 0
     main = tmp_path / "app" / "main.cell"
     assert "extra: String?" in main.read_text()  # which keeps both apart
     main.write_text(main.read_text().replace("extra: String?", "extra: Any"))
-    stopped = soma("import", "app", "old.db")
-    assert stopped.returncode == 1
-    assert "the column 'extra' would lose the difference" in stopped.stderr
-    assert soma("import", "app", "old.db", "--accept-loss", "notes.extra").returncode == 0
+    stopped = run_soma("import", "app", "old.db", cwd=tmp_path)
+    assert stopped.code == 1
+    assert "the column 'extra' would lose the difference" in stopped.err
+    assert (
+        run_soma("import", "app", "old.db", "--accept-loss", "notes.extra", cwd=tmp_path).code == 0
+    )

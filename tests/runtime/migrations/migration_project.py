@@ -9,7 +9,6 @@ from contextlib import contextmanager
 import trio
 
 from somac.check import check
-from somac.cli import run_command
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.frontend.diagnostics import Severity
 from somac.load import load
@@ -18,6 +17,7 @@ from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.migrations.runner import run_pending
 from somart.core.schema.start import check_schema_blocking
+from tests.support.commands import soma_exit_code
 
 HOLE = re.compile(r'todo\(\s*"[^"]*",?\s*\)')
 
@@ -45,7 +45,7 @@ class Project:
         path.write_text(text)
 
     def soma(self, *words):
-        code = run_command([*map(str, words)])
+        code = soma_exit_code(*words)
         return code, "".join(self._capsys.readouterr()).replace(f"{self.root}/app/", "")
 
     def write(self, *options, old=None, code=0):

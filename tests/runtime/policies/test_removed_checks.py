@@ -5,13 +5,7 @@ import json
 import pytest
 
 from somart.core.context.call_context import SYSTEM
-from tests.runtime.policies.policy_programs import (
-    CONDUIT,
-    ROOM,
-    ROOM_CHECKS,
-    ROOMS,
-    Service,
-)
+from tests.runtime.policies.policy_programs import CONDUIT, ROOM, ROOM_CHECKS, ROOMS, Service
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,8 @@ from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import SomaError
 from somart.core.txn.cell import Cell
 from tests.runtime.python.python_programs import Open
+from tests.support import forked
+from tests.support.commands import SOMA
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -242,8 +243,8 @@ def test_workers_and_their_children_end_with_a_killed_node(tmp_path: Path) -> No
     (tmp_path / "work.py").write_text(WORKER)
     (tmp_path / "app.cell").write_text(WORKER_PROGRAM.replace("MODULE", "work"))
     pids = tmp_path / "pids"
-    command = [sys.executable, "-m", "somac", "run", "app.cell", "family", str(pids)]
-    with subprocess.Popen(command, cwd=tmp_path) as node:
+    command = [*SOMA, "run", "app.cell", "family", str(pids)]
+    with forked.Popen(command, cwd=tmp_path) as node:
         try:
             wait_until(pids.exists)
         finally:

@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ from somac.cli.commands import invoke
 from somac.manifest import load_manifest
 from somart import SomaError, ops, std
 from somart.core.values.slot_keys import key_for_write
+from tests.support.commands import SOMA
 
 ENCODED = {
     "clean": lambda text: text.encode(),
@@ -137,6 +137,6 @@ def test_a_damaged_text_file_in_a_folder_is_not_skipped():
 @pytest.mark.slow
 def test_a_program_runs_with_closed_standard_streams():
     write("app.cell", b'cell A { on run() { print("x") write_file("done", "yes") } }')
-    command = [sys.executable, "-m", "somac", "run", "app.cell"]
+    command = [*SOMA, "run", "app.cell"]
     assert subprocess.run(command, preexec_fn=lambda: os.closerange(0, 3)).returncode == 0
     assert Path("done").read_text() == "yes"

@@ -1,21 +1,14 @@
 """Runs `helpdesk.cell` on real nodes, and sends them the requests of the support page."""
 
-import io
 import re
-from contextlib import ExitStack, contextmanager, redirect_stdout
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from somac.cli import run_command
 from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.commands import soma_output
 
 SOURCE = Path(__file__).with_suffix(".cell").read_text()
 ROLES = {"olga": "operator", "rita": "operator_readonly", "vic": "viewer"}
-
-
-def soma(*words):
-    with redirect_stdout(io.StringIO()) as output:
-        assert run_command(list(map(str, words))) == 0
-    return output.getvalue()
 
 
 class Helpdesk:
@@ -32,7 +25,7 @@ class Helpdesk:
         self.key_file.write_bytes(bytes(range(32)))
         self.keys = {}
         for user, role in ROLES.items():
-            output = soma("auth", "new", user, "--role", role, "--keys", keys)
+            output = soma_output("auth", "new", user, "--role", role, "--keys", keys)
             self.keys[user] = re.search(r"soma_\S+", output)[0]
 
     @contextmanager

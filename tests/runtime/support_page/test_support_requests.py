@@ -7,7 +7,8 @@ from urllib.request import Request, urlopen
 import pytest
 
 from somart.core.executor.audit.masking import MASK
-from tests.runtime.support_page.helpdesk import SOURCE, Helpdesk, soma
+from tests.runtime.support_page.helpdesk import SOURCE, Helpdesk
+from tests.support.commands import soma_output
 
 pytestmark = pytest.mark.slow
 
@@ -169,10 +170,10 @@ def check_history_and_purge(desk):
         ("olga", "deleted", [["_value", "Pro", None]]),
         ("olga", "changed", [["_value", "Free", "Pro"]]),
     ]
-    soma("purge", *desk.address)
+    soma_output("purge", *desk.address)
     assert desk.history("users", "7") == desk.history("grants", '[7, "a b"]') == []
     assert desk.history("notes", "a")[1] == ("olga", "changed", [["text", None, None]])
-    soma("backup", *desk.address[-2:], "-o", desk.folder / "purged")
+    soma_output("backup", *desk.address[-2:], "-o", desk.folder / "purged")
     backup = (desk.folder / "purged").read_text()
     assert "final" in backup
     assert not any(erased in backup for erased in ("first draft", "Misspelt", "user7@"))
@@ -188,21 +189,23 @@ def test_edits_and_their_history_reach_every_node(backend, tmp_path, request):
 
 def test_history_moves_from_a_built_package_to_postgresql(tmp_path, database_url, monkeypatch):
     desk = Helpdesk(tmp_path)
-    soma("build", desk.program, "-o", tmp_path / "dist")
+    soma_output("build", desk.program, "-o", tmp_path / "dist")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "dist"))
     with desk.running(command=["-m", "helpdesk"]):
         assert "Continue scan" in desk.node.get("/__soma/data")
         correct_and_delete_rows(desk)
-        soma("backup", *desk.address, "-o", tmp_path / "backup")
+        soma_output("backup", *desk.address, "-o", tmp_path / "backup")
     shutil.copy(tmp_path / "a/data/soma.key", desk.key_file)
-    soma("restore", tmp_path / "backup", "--database", database_url, "--key-file", desk.key_file)
+    soma_output(
+        "restore", tmp_path / "backup", "--database", database_url, "--key-file", desk.key_file
+    )
     with desk.running("b", database_url):
         check_history_and_purge(desk)
 
 
 def test_eval_records_its_writes_up_to_a_bound(desk):
     code = 'cards.set("bob", "5555-5555")\nfor n in range(100, 1110) { orgs.set(n, { name: "o" }) }'
-    soma("eval", *desk.address, "--write", code)
+    soma_output("eval", *desk.address, "--write", code)
     (change,) = desk.show("orgs", "100")["history"]
     assert (change["via"], change["fields"]) == ("soma eval", [["name", None, "o"]])
     assert [write["rows"] for write in desk.show("orgs", "1109")["bulk_writes"]] == [11]
@@ -219,7 +222,7 @@ def test_eventual_memory_is_written_only_by_eval(tmp_path):
         on size() [GET "/size"] { stock.len }
     }"""
     with Helpdesk(tmp_path, source).running() as desk:
-        soma("eval", *desk.address, "--write", 'stock.set("ink", 1)')
+        soma_output("eval", *desk.address, "--write", 'stock.set("ink", 1)')
         assert desk.history("stock", "ink")[0][2] == [["_value", None, "1"]]
         status, rejection = desk.send("delete", "stock", key="ink", version="")
         assert (status, "soma eval --write" in rejection["error"]) == (409, True)

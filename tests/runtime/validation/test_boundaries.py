@@ -1,8 +1,6 @@
 """Enums, constraints, patches and results at each boundary, in each edition."""
 
 import json
-import subprocess
-import sys
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from functools import cache
@@ -14,6 +12,7 @@ from somart import SomaError, Variant
 from somart.core.validation.mismatch import MAX_PROBLEMS
 from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served
+from tests.support.commands import run_soma
 
 EDITIONS = pytest.mark.parametrize("edition", [None, "2027", "2028"])
 JSON = {"Content-Type": "application/json"}
@@ -252,5 +251,4 @@ def test_a_recorded_call_replays_with_its_variants(tmp_path):
         (["run", "app.cell", "Big"], "[Big, true]"),
         (["replay", "app.cell"], '("b") ok'),
     ):
-        command = [sys.executable, "-m", "somac", *words]
-        assert said in subprocess.check_output(command, cwd=tmp_path, text=True)
+        assert said in run_soma(*words, cwd=tmp_path).check().out

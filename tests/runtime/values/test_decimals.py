@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from somac.cli.commands import invoke
 from somart import SomaError, ops, std
 from somart.core.storage.legacy_index_keys import index_key
 from somart.core.storage.value_codec import decode, encode, storable
 from somart.core.values.json_codec import json_bytes
+from tests.support.programs import with_edition
 
 DECIMALS = st.builds(
     lambda digits, exponent: std.decimal(f"{digits}e{exponent}"),
@@ -66,30 +66,25 @@ def test_builtins():
 
 
 @pytest.fixture
-def soma(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-
+def output_of(soma_on):
     def run(source, *arguments, edition=True):
-        edition_line = 'edition = "2027"' if edition else ""
-        (tmp_path / "soma.toml").write_text(f'[package]\nname = "a"\n{edition_line}')
-        (tmp_path / "app.cell").write_text(source)
-        invoke(["run", "app.cell", *arguments])
-        return "".join(capsys.readouterr()).strip()
+        manifest = with_edition('[package]\nname = "a"\n', "2027" if edition else None)
+        return soma_on(source, "run", *arguments, manifest=manifest).output.strip()
 
     return run
 
 
-def test_literals_and_json_numbers_keep_their_digits(soma):
+def test_literals_and_json_numbers_keep_their_digits(output_of):
     source = """cell type Line { price: Decimal, weight: Float }
         cell A { on f(line: Line) { [line, line.price + decimal(-0.100000000000000000010)] } }"""
-    output = soma(source, "f", '{"price": 0.30000000000000000001, "weight": 0.5}')
+    output = output_of(source, "f", '{"price": 0.30000000000000000001, "weight": 0.5}')
     assert output == '[{"price": 0.30000000000000000001, "weight": 0.5}, 0.200000000000000000000]'
 
 
-def test_an_earlier_program_still_gets_floats(soma):
+def test_an_earlier_program_still_gets_floats(output_of):
     source = "cell A { on f(price: Decimal?) { type_of(price) } }"
-    assert soma(source, "f", "1.5", edition=False) == "Float"
-    assert soma(source, "f", "1.5") == "Decimal"
+    assert output_of(source, "f", "1.5", edition=False) == "Float"
+    assert output_of(source, "f", "1.5") == "Decimal"
 
 
 CSV = """cell type Row { zip: String, count: Int, price: Decimal, note: String? }
@@ -111,5 +106,5 @@ CSV = """cell type Row { zip: String, count: Int, price: Decimal, note: String? 
         (["zip,price\na,1"], 'line 1: no column has the name "count"'),
     ],
 )
-def test_typed_csv_rows(soma, arguments, expected):
-    assert expected in soma(CSV, "f", *arguments)
+def test_typed_csv_rows(output_of, arguments, expected):
+    assert expected in output_of(CSV, "f", *arguments)

@@ -13,7 +13,7 @@ from tests.runtime.workflows.workflow_programs import CELL
 from tests.runtime.workflows.workflow_trial import RESPONSE_SECONDS, Provider, call, run_on_backend
 from tests.support.postgres import needs_postgres
 from tests.support.waiting import wait_until
-from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.deployment import Deployment, expect_success
 from tests.system.model.laws.service_program import Call
 
 pytestmark = pytest.mark.slow
@@ -53,11 +53,11 @@ def test_an_error_parks_a_run_and_a_retry_keeps_the_result(databases, capsys):
         node.databases, node.is_built = databases, bool(databases)
         node.launch()
         assert [node.send(Call("POST", "/sale", "{}", "ann"))[0] for _ in "12"] == [200, 409]
-        soma("eval", *node.endpoint, "--write", 'shares.set("s", 0)')
+        expect_success("eval", *node.endpoint, "--write", 'shares.set("s", 0)')
         wait_until(is_parked, "the run is parked")
         assert shown() == {"state": "paying", "total": None}
-        soma("eval", *node.endpoint, "--write", 'shares.set("s", 4)')
-        soma("calls", "retry", *node.endpoint, "--all")
+        expect_success("eval", *node.endpoint, "--write", 'shares.set("s", 4)')
+        expect_success("calls", "retry", *node.endpoint, "--all")
         wait_until(lambda: shown()["state"] == "done", "the run ends")
         assert shown()["total"] == [0, 25]
 

@@ -11,7 +11,7 @@ from somart.core.values.scalars import SCALARS
 from tests.support.postgres import needs_postgres
 from tests.system.model.laws.constructs import MISTAKES
 from tests.system.model.laws.coverage import TRAITS, PairCoverage
-from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.deployment import Deployment, expect_success
 from tests.system.model.laws.transformations import LAWS, Law
 from tests.system.model.laws.trial import LawTrial
 from tests.system.model.laws.value_types import TYPES
@@ -101,7 +101,7 @@ def add_a_warning(deployment, rng):
 
 
 def store_an_unread_row(deployment, rng):
-    soma("eval", *deployment.endpoint, "--write", "unread.append(1)")
+    expect_success("eval", *deployment.endpoint, "--write", "unread.append(1)")
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from somac.frontend.diagnostics import Severity
 from tests.support.ports import free_port
 from tests.system.model.features.base import Mismatch, expect
 from tests.system.model.laws.constructs import generate_service
-from tests.system.model.laws.deployment import Deployment, soma
+from tests.system.model.laws.deployment import Deployment, expect_success
 from tests.system.model.laws.nodes import TIMEOUT_SECONDS, SourceNode
 from tests.system.model.laws.service_program import MAIN_CELL, USERS, Call
 
@@ -70,7 +70,7 @@ class ClusterDeployment(Deployment):
 
     def fix(self):
         """Run `soma fix`, and return the diagnostics that remain."""
-        soma("fix", self._unit.path)
+        expect_success("fix", self._unit.path)
         return self._load()
 
     def launch(self):

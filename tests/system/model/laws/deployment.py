@@ -8,19 +8,18 @@ import shutil
 import tempfile
 import threading
 import time
-from contextlib import ExitStack, closing, redirect_stderr, redirect_stdout
+from contextlib import ExitStack, closing
 from functools import cache, partial
 from http.client import HTTPConnection, HTTPException
-from io import StringIO
 from itertools import count
 from pathlib import Path
 
 from somac.check import check
-from somac.cli import run_command
 from somac.cli.pipeline.compile_pipeline import CompilationUnit, compile_in_memory
 from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.http.auth.api_keys import new_key
+from tests.support.commands import call_soma
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
 from tests.system.model.features.base import Mismatch, expect
@@ -47,11 +46,10 @@ def _build_folder():
     return folder
 
 
-def soma(*words):
-    """Run a command that must succeed."""
-    with redirect_stdout(StringIO()) as output, redirect_stderr(output):
-        code = run_command([str(word) for word in words])
-    expect(code == 0, f"soma {words[0]}: exit code {code}\n{output.getvalue()}")
+def expect_success(*words):
+    """Run a command whose failure is a violation of the law."""
+    done = call_soma(*words)
+    expect(done.code == 0, f"soma {words[0]}: exit code {done.code}\n{done.output}")
 
 
 class Deployment(ExitStack):
@@ -98,7 +96,9 @@ class Deployment(ExitStack):
     def launch(self):
         """Compile the checked program, and start it without data."""
         if self.is_built:
-            soma("build", self._unit.path, "-o", _build_folder(), "--package", PACKAGE, "--eval")
+            expect_success(
+                "build", self._unit.path, "-o", _build_folder(), "--package", PACKAGE, "--eval"
+            )
             self._start_node = partial(PackageNode, _build_folder(), self.new_path(".log"))
         else:
             self._start_node = partial(SourceNode, compile_in_memory(self._unit), self.overrides)
@@ -175,5 +175,5 @@ class Deployment(ExitStack):
     def export(self, form):
         """Run `soma export`, and return the path of its output."""
         path = self.new_path("" if form == "csv" else f".{form}")
-        soma("export", *self.data_source, "--format", form, "-o", path)
+        expect_success("export", *self.data_source, "--format", form, "-o", path)
         return path

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from itertools import count
 from typing import NamedTuple
 
-from tests.system.model.laws.deployment import soma
+from tests.system.model.laws.deployment import expect_success
 from tests.system.model.laws.service_program import MAIN_CELL, MOVABLE, declared
 
 
@@ -157,9 +157,9 @@ def restart(deployment, rng):
 @law(0.4, interrupts=True)
 def backup_restore(deployment, rng):
     backup = deployment.new_path(".json")
-    soma("backup", *deployment.data_source, "-o", backup)
+    expect_success("backup", *deployment.data_source, "-o", backup)
     deployment.stop()
-    soma("restore", backup, *deployment.replace_storage())
+    expect_success("restore", backup, *deployment.replace_storage())
     deployment.start()
 
 
@@ -170,7 +170,7 @@ def export_import(deployment, rng):
     deployment.stop()
     deployment.replace_storage()
     deployment.start()
-    soma("import", *deployment.endpoint, export)
+    expect_success("import", *deployment.endpoint, export)
 
 
 @law(0.3)
