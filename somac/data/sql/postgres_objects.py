@@ -11,7 +11,7 @@ from typing import Any
 
 from .catalog import Impact, Omission, Table
 
-Query = Callable[..., list[Any]]
+RunSql = Callable[..., list[Any]]
 """Runs SQL with parameters, and returns all rows."""
 
 _USER_SCHEMA = """nspname !~ '^pg_' and nspname != 'information_schema' and (nspname != 'soma'
@@ -77,7 +77,7 @@ _TABLE_PROPERTIES = {
 }
 
 
-def table_properties(query: Query, tables: Mapping[int, Table]) -> None:
+def table_properties(query: RunSql, tables: Mapping[int, Table]) -> None:
     """Add to each table's omissions the triggers, policies and so on of it and its partitions."""
     for impact, properties in _TABLE_PROPERTIES.items():
         rooted = f"""select coalesce(pg_partition_root(owner)::oid, owner), text
@@ -87,7 +87,7 @@ def table_properties(query: Query, tables: Mapping[int, Table]) -> None:
                 tables[oid].omit(impact, "", text)
 
 
-def other_objects(query: Query, used_types: list[int]) -> list[Omission]:
+def other_objects(query: RunSql, used_types: list[int]) -> list[Omission]:
     """Return the objects that belong to no table. `used_types` are those that columns have."""
     catalogs = " union all ".join(
         f"select tableoid, oid from pg_catalog.{name} where oid >= {_FIRST_USER_OID}"

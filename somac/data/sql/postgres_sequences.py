@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from .catalog import Column, Counter, Impact, Table, quoted
-from .postgres_objects import RELATIONS, Query
+from .postgres_objects import RELATIONS, RunSql
 
 _SEQUENCES = f"""select c.oid, nspname, relname, c.oid::regclass::text, seqstart, seqincrement,
     seqcycle or case when seqincrement > 0 then seqmax else -1 - seqmin end
@@ -37,7 +37,7 @@ class _Sequence(NamedTuple):
     last: int | None
 
 
-def read_sequences(query: Query, tables: Mapping[int, Table]) -> list[Counter]:
+def read_sequences(query: RunSql, tables: Mapping[int, Table]) -> list[Counter]:
     """Set the `last_id` of each table, and return the sequences that `next_id()` cannot replace."""
     counters = []
     for sequence in map(_Sequence._make, query(_SEQUENCES)):

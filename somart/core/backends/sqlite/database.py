@@ -37,7 +37,7 @@ from .member_directory import reject_strong_member, reject_unapplied_log
 from .row_checksums import (
     ADDED_OR_MISSING,
     CHANGED,
-    Query,
+    CheckedSelect,
     RowChecksums,
     checksums,
     companion,
@@ -400,7 +400,7 @@ class Database:
             damage = self.mark_damaged(table, str(error))
             raise (error if tag == SEALED else damage) from error
 
-    def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
+    def select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
         """See `SqlFile.select`."""
         if table.name in self.condition.damaged:
             raise damaged_error(table.name)
@@ -411,7 +411,7 @@ class Database:
         finally:
             self._lock.release()
 
-    def _select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
+    def _select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
         try:
             if isinstance(sql, str):
                 return self._cursor.execute(sql, args).fetchall()

@@ -36,7 +36,7 @@ def companion(name: str) -> str:
     return f"soma_sums_{name}"
 
 
-class Query(NamedTuple):
+class CheckedSelect(NamedTuple):
     """A SELECT on the SQL table `name`, and the one for the checksums of the same rows."""
 
     name: str
@@ -45,11 +45,13 @@ class Query(NamedTuple):
 
 
 @lru_cache(maxsize=1_024)
-def query(name: str, source: str, keys_only: bool = False) -> Query:
+def query(name: str, source: str, keys_only: bool = False) -> CheckedSelect:
     """Return the query for what follows FROM in `source`, where `{}` stands for the table."""
     columns = "key, NULL" if keys_only else "key, value, type, written, expires"
     table, sums = source.format(f'"{name}"'), source.format(f'"{companion(name)}"')
-    return Query(name, f"SELECT {columns} FROM {table}", f"SELECT key, checksum FROM {sums}")
+    return CheckedSelect(
+        name, f"SELECT {columns} FROM {table}", f"SELECT key, checksum FROM {sums}"
+    )
 
 
 def checksums(rows: Rows) -> Iterator[int]:
@@ -151,7 +153,7 @@ class RowChecksums:
         self._connection.execute("UPDATE soma_checked SET complete = 1 WHERE tbl = ?", (name,))
         self.complete = {**self.complete, name: True}
 
-    def mismatch(self, select: Query, args: Sequence[Any], rows: Rows) -> str:
+    def mismatch(self, select: CheckedSelect, args: Sequence[Any], rows: Rows) -> str:
         """Return what is wrong with the rows that a query has given, or an empty string."""
         complete = self.complete.get(select.name)
         if complete is None:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
 from ..tables.row_cache import size_of
-from .row_checksums import ADDED_OR_MISSING, Query, companion, query
+from .row_checksums import ADDED_OR_MISSING, CheckedSelect, companion, query
 
 if TYPE_CHECKING:
     from ...storage.rows import Key
@@ -36,8 +36,8 @@ _RESERVED = "{0} >= '__' AND {0} < '_`'"
 class SqlFile(Protocol):
     """The file that stores a table. Reads raise SomaError on failure, including corruption."""
 
-    def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
-        """Return the rows of a statement; those of a `Query` are checked against checksums."""
+    def select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
+        """Return the rows of a statement; a `CheckedSelect` compares their checksums."""
 
     def run_script(self, script: str) -> None:
         """Run a script in one transaction."""
@@ -65,7 +65,7 @@ class SqlRows:
         self._any = query(name, "{} WHERE key = ?", keys_only=True)
         self._unexpired = query(name, f"{{}} WHERE key = ? AND {_UNEXPIRED}", keys_only=True)
 
-    def _run(self, sql: str | Query, args: Sequence[Any]) -> list[tuple[Any, ...]]:
+    def _run(self, sql: str | CheckedSelect, args: Sequence[Any]) -> list[tuple[Any, ...]]:
         return self._file.select(self._table, sql, args)
 
     # --- numbers ---------------------------------------------------------------------------------
@@ -225,7 +225,7 @@ class SqlRows:
 
 
 @lru_cache(maxsize=1_024)
-def _keys_query(name: str, keys: int) -> Query:
+def _keys_query(name: str, keys: int) -> CheckedSelect:
     """Return the query for the rows of this many keys. `IN` would first sort them into a tree."""
     listed = ", ".join(["(?)"] * keys)
     return query(name, f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1")

@@ -128,7 +128,7 @@ _FED = """, fed as (
 _RESULT = " select outdated, exists (table accepted) from checked"
 
 
-class Query:
+class SqlBuilder:
     """SQL that is put together from parts, in which each `?` stands for the next parameter."""
 
     def __init__(self, start: str, *parameters: bytes) -> None:
@@ -169,23 +169,25 @@ def is_plain(batch: Batch, locks: Locks) -> bool:
     return not any(t.log or t.rules.evict or t.has_server_entries for t in batch.writes)
 
 
-def lock_query(locks: Locks, seconds: float) -> Query:
+def lock_query(locks: Locks, seconds: float) -> SqlBuilder:
     """Return the first statement, which waits for each lock for some `seconds`."""
     order = sorted(locks.modes)
     modes = bools([locks.modes[lock] for lock in order])
-    return Query(_LOCK, lock_timeout(seconds).encode(), bigints(order).packed, modes.packed)
+    return SqlBuilder(_LOCK, lock_timeout(seconds).encode(), bigints(order).packed, modes.packed)
 
 
 def write_query(
     batch: Batch, instance: str, committer: int, number: int, flags: Sequence[int]
-) -> Query:
+) -> SqlBuilder:
     """Return the second statement. Its row has the result of `soma.commit`, and whether it applied.
 
     It may apply nothing although no read is outdated: if the `instance` or the catalog has changed,
     or one of the `flags` of turns is taken. Those cases are left to `soma.commit`.
     """
     tables = ints([table.id for table in batch.writes])
-    query = Query(_CHECKED, committer.to_bytes(8, signed=True), number.to_bytes(8), tables.packed)
+    query = SqlBuilder(
+        _CHECKED, committer.to_bytes(8, signed=True), number.to_bytes(8), tables.packed
+    )
     reads = *batch.reads.row_columns(), ints(range(1, len(batch.reads.rows) + 1))
     if batch.claims:
         counters, bounds, last_ids = batch.claim_columns()
@@ -207,7 +209,7 @@ def write_query(
     return query
 
 
-def _add_rows(query: Query, batch: Batch) -> None:
+def _add_rows(query: SqlBuilder, batch: Batch) -> None:
     """Add the parts that store, delete and count rows."""
     rows = RowWrites(batch.writes)
     changes = []

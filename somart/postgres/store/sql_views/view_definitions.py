@@ -167,7 +167,7 @@ _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()
 _POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"
 
 
-class Query(NamedTuple):
+class ViewSelect(NamedTuple):
     """The expression of each column, and the rest of a `select`."""
 
     columns: Mapping[str, str]
@@ -185,7 +185,7 @@ class View(NamedTuple):
 
     table: str
     name: str
-    query: Query
+    query: ViewSelect
 
 
 def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[View]:
@@ -218,13 +218,15 @@ def free_name(wanted: str, source: str, taken: Container[str]) -> str:
     return wanted.encode()[: _NAME_BYTES - len(suffix)].decode(errors="ignore") + suffix
 
 
-def _select(table: PostgresTable, columns: Mapping[str, str], lateral: str, where: str) -> Query:
+def _select(
+    table: PostgresTable, columns: Mapping[str, str], lateral: str, where: str
+) -> ViewSelect:
     """Return a query. A view with a second source is not updatable, so it always has one."""
     condition = f"table_id = {table.id} and {_UNEXPIRED} and {where}"
-    return Query(columns, f"from soma.rows, lateral {lateral} where {condition}")
+    return ViewSelect(columns, f"from soma.rows, lateral {lateral} where {condition}")
 
 
-def _slot_query(table: PostgresTable, declared: TypeName, types: StoredTypes) -> Query:
+def _slot_query(table: PostgresTable, declared: TypeName, types: StoredTypes) -> ViewSelect:
     row, where = declared.row, VISIBLE
     columns = {"position": _POSITION} if table.log else {"key": KEY}
     if table.rules.timed:
@@ -290,13 +292,13 @@ def _current_state(stored: str, renamed: Mapping[str, str]) -> str:
     return f"case {stored}{listed} else {stored} end" if renamed else stored
 
 
-def _state_query(table: PostgresTable, renamed: Mapping[str, str]) -> Query:
+def _state_query(table: PostgresTable, renamed: Mapping[str, str]) -> ViewSelect:
     state = _current_state("state", renamed)
     columns = {"id": KEY, "state": state, "since": f"{SCHEMA}._time(written)"}
     return _select(table, columns, f"(select {SCHEMA}._text(value)) parsed(state)", "true")
 
 
-def _history_query(table: PostgresTable, renamed: Mapping[str, str]) -> Query:
+def _history_query(table: PostgresTable, renamed: Mapping[str, str]) -> ViewSelect:
     columns = {
         "id": KEY,
         "position": "position",
