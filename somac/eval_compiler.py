@@ -52,7 +52,7 @@ class Rejected(Exception):
     """The code cannot run. The message is for the operator."""
 
 
-def compile_code(request: dict[str, Any]) -> dict[str, str]:
+def compile_code(request: dict[str, Any]) -> dict[str, Any]:
     """Return the module of the cell with the new handler, and any warnings. Raises Rejected."""
     handler = _handler(request["code"], request["variables"], request["edition"])
     program, modules, handler = _running_program(request, handler)
@@ -73,8 +73,8 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
         generated = generate(program, Manifest(), runtime=request["runtime"], split=False)
     except CompileError as error:
         raise Rejected(str(error)) from None
-    (module,) = (one for one in generated.modules if f'@handler("{HANDLER}"' in one.text)
-    return {"python": module.text, "warnings": "\n".join(warnings)}
+    (module,) = (x for x in generated.modules if f'\n    @handler("{HANDLER}"' in x.text)
+    return {"python": module.text, "files": generated.data_files, "warnings": "\n".join(warnings)}
 
 
 def _ambiguous_calls(program: Program, body: Body, wanted_cell: str) -> Iterator[str]:

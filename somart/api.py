@@ -3,6 +3,7 @@
 from .compat import RENAMED_NAMES
 from .core import ops, std
 from .core.backends.sqlite.engine import StandaloneEngine
+from .core.base.data_files import read_constants
 from .core.errors import (
     FAILURES,
     SomaError,
@@ -130,6 +131,7 @@ __all__ = [
     "ops",
     "preempt",
     "read_ahead",
+    "read_constants",
     "require_failed",
     "stack_overflow",
     "std",

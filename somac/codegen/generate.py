@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import json
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from ..check.http.exposure import exposure_diagnostics
@@ -40,6 +41,8 @@ from .python.parameters import ParameterWriter
 from .python.python_types import MODULE, is_plain_type
 from .python.templates import render
 
+_SCHEMA = "_schema.json"
+
 
 class GeneratedProgram(Frozen):
     """The modules of a program, each after those that it imports, and the runtime's name."""
@@ -49,6 +52,7 @@ class GeneratedProgram(Frozen):
     sources: tuple[Source, ...]
     runtime: str
     write_client: Callable[[], str]
+    data_files: Mapping[str, str]  # the JSON that the modules read, by file name
 
     @property
     def client(self) -> GeneratedModule:
@@ -76,12 +80,10 @@ def generate(
     listed = slots_without_reserved_keys(program, manifest)
     any_key = slots_with_any_key(program, listed)
     context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
-    modules = [
-        module
-        for cell in program.cells
-        if not is_plain_type(cell)
-        for module in CellModules(cell, context(), runtime).render(split)
-    ]
+    cells = [CellModules(x, context(), runtime) for x in program.cells if not is_plain_type(x)]
+    modules = [module for cell in cells for module in cell.render(split)]
+    data_files = {name: text for cell in cells for name, text in cell.data_files.items()}
+    data_files[_SCHEMA] = json.dumps({**declared_types(program), "storage": storage_facts(program)})
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(file_name(program.source), runtime)
         modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
@@ -92,7 +94,9 @@ def generate(
 
         return client_module(program, routines, responses, runtime)
 
-    return GeneratedProgram(manifest.package.name, tuple(modules), program.sources, runtime, client)
+    return GeneratedProgram(
+        manifest.package.name, tuple(modules), program.sources, runtime, client, data_files
+    )
 
 
 def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
@@ -140,10 +144,9 @@ def _program_module(
         imports=sorted((cell.module, cell.class_name, cell.cell.kind == "test") for cell in names),
         cells=[one.class_name for one in names if one.cell.kind != "test"],
         tests=[one.class_name for one in names if one.cell.kind == "test"],
-        **declared_types(program),
+        schema_file=_SCHEMA,
         comments=api_comments(program) if manifest.serve.docs else {},
         edition=program.edition,
-        storage=storage_facts(program),
         exposure=_exposure(program, manifest),
         has_external_calls=has_external_calls(program),
         isolates_tests=program.has.isolated_tests,

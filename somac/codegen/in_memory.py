@@ -32,4 +32,4 @@ def modules_of(generated: GeneratedProgram) -> CompiledModules:
     }
     texts = {module.filename: module.text for module in generated.modules}
     sources = {source.path: source.text for source in generated.sources}
-    return CompiledModules(texts, lines, sources, stages)
+    return CompiledModules({**texts, **generated.data_files}, lines, sources, stages)

@@ -180,6 +180,25 @@ def format_module(text: str) -> str:
     return black.format_str(text, mode=mode)
 
 
+def format_data(text: str) -> str:
+    """Format JSON as black would: what fits stays on one line, and the rest has an item on each."""
+    return _json_lines(json.loads(text), "", "") + "\n"
+
+
+def _json_lines(value: object, indent: str, label: str) -> str:
+    line = indent + label + json.dumps(value)
+    if len(line) < LINE_LENGTH or not (value and isinstance(value, dict | list)):
+        return line
+    inner = indent + "  "
+    if isinstance(value, dict):
+        items = [_json_lines(item, inner, f"{json.dumps(key)}: ") for key, item in value.items()]
+        opening, closing = "{", "}"
+    else:
+        items = [_json_lines(item, inner, "") for item in value]
+        opening, closing = "[", "]"
+    return "\n".join([indent + label + opening, ",\n".join(items), indent + closing])
+
+
 # --- writing -------------------------------------------------------------------------------------
 
 

@@ -8,53 +8,41 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import reduce
-from typing import NamedTuple, cast
+from typing import cast
 
 from somart.core.model import query as q
+from somart.core.model.query import Comparison, Junction, Split
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.limits import QUERY_CONDITION_PARTS
 from ..frontend.catalogue.builtins import Effect
-from ..frontend.catalogue.operators import COMPARISONS
 from ..resolve.code.scopes import Var
 from ..typecheck import model as t
 from .code import text_of
 from .columns import ColumnFinder, Path, Term, is_spread
 from .expressions import followed, pattern_constant, value_path
 
-_MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
-_NEGATED = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
-_FOR_ALL = {q.EQUAL: q.ALL_EQUAL, q.PREFIX: q.ALL_PREFIXES}
+_MIRRORED: dict[q.Operator, q.Operator] = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
+_NEGATED: dict[q.Operator, q.Operator] = {
+    "==": "!=",
+    "!=": "==",
+    "<": ">=",
+    ">": "<=",
+    "<=": ">",
+    ">=": "<",
+}
+_FOR_ALL: dict[q.Operator, q.Operator] = {q.EQUAL: q.ALL_EQUAL, q.PREFIX: q.ALL_PREFIXES}
+OPERATORS: dict[str, q.Operator] = {op: op for op in _NEGATED}
+"""The operator for each comparison of the language."""
 _BINDERS = (n.Let, n.Assign, n.For, n.Binding, n.PrefixPattern, n.Lambda)
 _READS = Effect.READ_SLOT | Effect.READ_STATE
 
 
-class Comparison(NamedTuple):
-    column: str
-    op: str
-    operand: Term
+Condition = q.Condition[Term]
 
 
-class Junction(NamedTuple):
-    """All (`&&`) or any (`||`) of several conditions."""
-
-    op: str
-    parts: tuple[Condition, ...]
-
-
-class Split(NamedTuple):
-    """One of two conditions, as a `test` that is the same for all rows decides."""
-
-    test: Term
-    then: Condition
-    otherwise: Condition
-
-
-Condition = Comparison | Junction | Split | bool | None
-
-
-def junction(op: str, parts: Sequence[Condition]) -> Condition:
+def junction(op: q.Connective, parts: Sequence[Condition]) -> Condition:
     """Join conditions. A split takes in those after it, whose operands may rely on its test."""
     neutral = op == "&&"
     flat: list[Condition] = []
@@ -62,8 +50,10 @@ def junction(op: str, parts: Sequence[Condition]) -> Condition:
         flat += part.parts if isinstance(part, Junction) and part.op == op else [part]
     found: list[Condition] = []
     for at, part in enumerate(flat):
-        if isinstance(part, Split) and (not neutral) in part[1:]:
-            found.append(Split(part.test, *(junction(op, [x, *flat[at + 1 :]]) for x in part[1:])))
+        if isinstance(part, Split) and (not neutral) in part.branches:
+            found.append(
+                Split(part.test, *(junction(op, [x, *flat[at + 1 :]]) for x in part.branches))
+            )
             break
         if part is (not neutral):
             return part
@@ -76,7 +66,7 @@ def parts_of(condition: Condition) -> Iterator[Condition]:
     """Yield a condition and all conditions in it."""
     yield condition
     if isinstance(condition, Junction | Split):
-        parts = condition.parts if isinstance(condition, Junction) else condition[1:]
+        parts = condition.parts if isinstance(condition, Junction) else condition.branches
         for part in parts:
             yield from parts_of(part)
 
@@ -94,7 +84,7 @@ def conjuncts(condition: Condition) -> tuple[Condition, ...]:
     return (condition,)
 
 
-def test_of(split: Split) -> tuple[Hashable, bool]:
+def test_of(split: Split[Term]) -> tuple[Hashable, bool]:
     """Return what identifies the test of a split, and whether the split negates that."""
     body, node, bound = split.test
     is_negated = isinstance(node, n.Binary) and node.op == "!="
@@ -108,10 +98,7 @@ def clauses_of(condition: Condition, outcomes: Mapping[Hashable, bool]) -> q.Cla
     if isinstance(condition, Comparison):
         return [(condition,)]
     if isinstance(condition, Junction):
-        parts = (clauses_of(one, outcomes) for one in condition.parts)
-        if condition.op == "&&":
-            return reduce(q.both, parts, q.ALWAYS)
-        return reduce(q.either, parts, q.NEVER)
+        return q.combined(condition.op, (clauses_of(x, outcomes) for x in condition.parts))
     if isinstance(condition, Split):
         test, is_negated = test_of(condition)
         if test not in outcomes:
@@ -162,8 +149,8 @@ class ConditionReader:
                 return Split(term, holds, not holds)
             case n.Binary("&&" | "||" as op, left, right):
                 return self._junction((op == "&&") == holds, term.at(left), term.at(right), holds)
-            case n.Binary(op, left, right) if op in COMPARISONS:
-                return self._comparison(term.at(left), op, term.at(right), holds)
+            case n.Binary(op, left, right) if op in OPERATORS:
+                return self._comparison(term.at(left), OPERATORS[op], term.at(right), holds)
             case n.If(test, then, otherwise) if otherwise:
                 return self._choice(term.at(test), term.at(then), term.at(otherwise), holds)
             case n.Block((n.If(test, then, otherwise), *rest)):
@@ -226,7 +213,7 @@ class ConditionReader:
 
     # --- comparisons ------------------------------------------------------------------------------
 
-    def _comparison(self, left: Term, op: str, right: Term, holds: bool) -> Condition:
+    def _comparison(self, left: Term, op: q.Operator, right: Term, holds: bool) -> Condition:
         if self.is_invariant(left):
             left, op, right = right, _MIRRORED.get(op, op), left
         if not self.is_invariant(right):
@@ -245,7 +232,7 @@ class ConditionReader:
             return None  # with `()` or NaN, a comparison and its opposite are both false
         return self.compare(path, op if holds else _NEGATED[op], right)
 
-    def compare(self, path: Path, op: str, operand: Term) -> Condition:
+    def compare(self, path: Path, op: q.Operator, operand: Term) -> Condition:
         """Return the condition `path op operand`."""
         column, value = self._columns.column(path), self._constant_of(operand)
         if q.is_state(column):
@@ -287,7 +274,7 @@ class ConditionReader:
         inner = self._columns.inlined(term) if isinstance(term.node, n.Name) else None
         return term.node if inner is None else self._constant_of(inner)
 
-    def _variants(self, path: Path, op: str, operand: Term) -> Condition:
+    def _variants(self, path: Path, op: q.Operator, operand: Term) -> Condition:
         """Return `!=` or an ordering as the List of the variants that satisfy it."""
         program, value = self._code.program, self._constant_of(operand)
         names = [name for name, one in program.variants.items() if one.type_name == path.type.name]
@@ -301,7 +288,9 @@ class ConditionReader:
         values += [n.Unit()] if op == q.UNEQUAL and self._may_be_unit(path.type) else []
         return self.compare(path, q.IN, operand.at(n.ListLit(tuple(values))))
 
-    def _tuples(self, left: Term, items: Sequence[n.Expr], op: str, right: Term) -> Condition:
+    def _tuples(
+        self, left: Term, items: Sequence[n.Expr], op: q.Operator, right: Term
+    ) -> Condition:
         """Expand `(a, b) > (x, y)` to `a > x || a == x && b > y`."""
         values: Sequence[n.Expr] = ()
         if isinstance(right.node, n.ListLit):
@@ -314,12 +303,12 @@ class ConditionReader:
             return None
         found: Condition = "=" in op
         for item, value in reversed(list(zip(items, values, strict=True))):
-            beyond = self._component(left.at(item), op[0], right.at(value))
+            beyond = self._component(left.at(item), OPERATORS[op[0]], right.at(value))
             tied = self._comparison(left.at(item), q.EQUAL, right.at(value), True)
             found = junction("||", [beyond, junction("&&", [tied, found])])
         return found
 
-    def _component(self, left: Term, op: str, right: Term) -> Condition:
+    def _component(self, left: Term, op: q.Operator, right: Term) -> Condition:
         """Read `<` or `>` between components of tuples, where `()` precedes all other values."""
         beyond, unit = self._comparison(left, op, right, True), right.at(n.Unit())
         left = self._columns.expanded(left)
@@ -350,8 +339,10 @@ class ConditionReader:
             return self._all(whole, part)
         if self.is_invariant(part):
             path = value_path(columns, whole)
-            path, op = (path, name) if name == q.PREFIX else (columns.items(path), q.EQUAL)
-            return path and self.compare(path, op, part)
+            if name == q.PREFIX:
+                return path and self.compare(path, q.PREFIX, part)
+            items = columns.items(path)
+            return items and self.compare(items, q.EQUAL, part)
         path = value_path(columns, part) if name == "contains" and self._is_list(whole) else None
         return path and self.compare(path, q.IN, whole)
 

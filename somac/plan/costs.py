@@ -32,7 +32,7 @@ from ..typecheck.rules.orders import KEYED
 from ..typecheck.uses.file_uses import file_uses
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
 from .code import text_of
-from .columns import inlined_terms, is_spread
+from .columns import Term, inlined_terms, is_spread
 from .conditions import Condition, operands_of, parts_of
 from .descriptions import Extent, column_text, extent_of, full_extent, selection_text
 from .pipelines import Instance, Pipeline, Run
@@ -481,7 +481,7 @@ def _cases_that_may_warn(
     """
     selective: dict[tuple[int, ...], bool] = {}  # by slot and clause, which the orders share
 
-    def is_selective(slot: FoundSlot, clause: tuple[q.Comparison, ...]) -> bool:
+    def is_selective(slot: FoundSlot, clause: q.Clause) -> bool:
         key = id(slot[1]), *map(id, clause)
         if key not in selective:
             selective[key] = _is_selective(costs.plans.layout(slot), clause)
@@ -498,7 +498,7 @@ def _cases_that_may_warn(
                 yield case
 
 
-def _is_selective(layout: Layout, clause: tuple[q.Comparison, ...]) -> bool:
+def _is_selective(layout: Layout, clause: q.Clause) -> bool:
     """Return whether each narrowest range of a clause has an equality that is no yes-or-no test."""
     ranges = list(equality_ranges(layout, *shape_of([clause])))
     most = max(map(len, ranges), default=0)
@@ -546,7 +546,7 @@ def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int)
     return found
 
 
-def _is_flag(comparison: q.Comparison) -> bool:
+def _is_flag(comparison: q.Comparison[Term]) -> bool:
     column, _, operand = comparison
     return bool(column.endswith(":Bool") or operand.node == _UNIT)
 
@@ -591,7 +591,7 @@ class _QueryCost:
         """Return whether `others` of this pipeline may add a warning even with narrow ranges."""
         limit, assumed = self._limit()
         lists = {
-            id(x): x for case in others for clause in case.clauses for x in clause if x[1] == q.IN
+            id(x): x for case in others for clause in case.clauses for x in clause if x.op == q.IN
         }
         sizes = [limit, *map(self._length, lists.values())]
         # A loop around the query warns if the query reads anything, or as many rows as a slot has.
@@ -621,7 +621,7 @@ class _QueryCost:
 
     def _is_confined(self, route: Route) -> bool:
         for access, clause in zip(route.accesses or (), self._case.clauses, strict=False):
-            ops = {clause[at][1] for at in access.used if not _is_flag(clause[at])}
+            ops = {clause[at].op for at in access.used if not _is_flag(clause[at])}
             if not (ops & {q.EQUAL, q.IN, q.PREFIX} or {op[0] for op in ops} >= {"<", ">"}):
                 return False
         return bool(route.accesses)
@@ -691,14 +691,14 @@ class _QueryCost:
     def _ranges(self) -> Bound:
         found = ZERO
         for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):
-            lists = [clause[at] for at in access.equal if clause[at][1] == q.IN]
+            lists = [clause[at] for at in access.equal if clause[at].op == q.IN]
             found += self._length(lists[0]) if lists else ONE
         return found or ONE
 
-    def _length(self, comparison: q.Comparison) -> Bound:
+    def _length(self, comparison: q.Comparison[Term]) -> Bound:
         """Return a bound on the length of the List of an IN."""
-        operand = comparison[2]
-        while inner := operand.bound.get(self._costs.code.variable(operand.body, operand.node)):
+        operand, variable = comparison.operand, self._costs.code.variable
+        while isinstance(inner := operand.bound.get(variable(operand.body, operand.node)), Term):
             operand = inner
         if isinstance(operand.node, n.ListLit):
             return Bound.of(len(operand.node.items))

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from somart.core.model.plan_text import shape_text
-from somart.core.model.query import UNEQUAL
+from somart.core.model.query import UNEQUAL, Comparison, Shape, Split
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -13,7 +12,7 @@ from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.name_resolution import FoundSlot
 from ..typecheck.rules.orders import DIRECTIONS
 from .columns import Term, inlined_terms
-from .conditions import Comparison, Split, parts_of
+from .conditions import parts_of
 from .pipelines import Instance, Run
 from .program_plans import plans_of
 from .stages import Stage
@@ -24,11 +23,11 @@ _METHODS = ("filter", "any", "count", "len", "sort_by", "take", *_SINGLE)
 
 
 class FixedPlan(NamedTuple):
-    """The arguments of `somart.core.queries.planned_reads.planned`."""
+    """The arguments of `somart.core.queries.planned_reads.DirectQuery`."""
 
     slot: FoundSlot
     part: str
-    shape: str
+    shape: Shape
     operands: tuple[Term, ...]
     limit: n.Expr | None
     is_single: bool
@@ -53,13 +52,13 @@ def fixed_plan(program: Program, instance: Instance, run: Run) -> FixedPlan | No
         return None
     if not (plan := plans.plan(case)).is_direct:
         return None
-    operands = tuple(operand for clause in case.clauses for _, _, operand in clause)
+    operands = tuple(x.operand for clause in case.clauses for x in clause)
     terms = (term for operand in operands for term in inlined_terms(plans.code, operand))
     if any(plans.code.effects_in(term.body, term.node) for term in terms):
         return None
     is_single = stages[-1].method in _SINGLE
     limit = _ONE if is_single else stages[-1].args[0] if stages[-1].method == "take" else None
-    shape = shape_text(pipeline.steps, plan.clauses)
+    shape = Shape(pipeline.steps, plan.clauses).normalized()
     return FixedPlan(case.source.slot, case.source.part, shape, operands, limit, is_single)
 
 

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from somart.core.model import query as q
 from somart.core.model.index_spec import FIELD, OPTIONAL_FIELD, parse_index
+from somart.core.model.query import Comparison, Junction, Split
 from somart.core.model.query_joins import EXISTS, rejects_missing
 
 from ..frontend import nodes as n
@@ -21,16 +22,7 @@ from ..resolve.code.effects import Operation
 from ..typecheck import model as t
 from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms
-from .conditions import (
-    Comparison,
-    Condition,
-    ConditionReader,
-    Junction,
-    Split,
-    conjuncts,
-    junction,
-    parts_of,
-)
+from .conditions import Condition, ConditionReader, conjuncts, junction, parts_of
 
 _JOIN, _HAS = "join", "has"
 """The steps to the row of a numbered lookup, and from there to whether it exists."""
@@ -84,10 +76,10 @@ def joins_of(
 
 def _is_covered(whole: Condition, number: int, own: Condition) -> bool:
     """Return whether each part of a test is about one lookup, or a comparison in `own`."""
-    of_row = [part[:2] for part in conjuncts(own) if isinstance(part, Comparison)]
+    of_row = [part.criterion for part in conjuncts(own) if isinstance(part, Comparison)]
     return not may_fail(whole) and all(
         None not in parts_of(_of_lookup(part, number))
-        or (isinstance(part, Comparison) and part[:2] in of_row)
+        or (isinstance(part, Comparison) and part.criterion in of_row)
         for part in conjuncts(whole)
     )
 
@@ -101,22 +93,24 @@ def may_fail(condition: Condition) -> bool:
     return None in parts or any(q.is_computed(x) or q.is_untyped(x) for x in columns)
 
 
-def needs_row(comparison: q.Comparison) -> bool:
+def needs_row(comparison: Comparison[Term]) -> bool:
     """Return whether a comparison is false for a missing row, unless a variable says otherwise."""
     column, op, operand = comparison
     node = operand.node
     value: object = node.value if isinstance(node, n.Int | n.Bool) else literal_string(node)
     if value is None and not isinstance(node, n.Unit):
         value = [...] if op == q.IN else ...
-    return rejects_missing((column, op, value))
+    return rejects_missing(Comparison(column, op, value))
 
 
 def _of_lookup(condition: Condition, number: int) -> Condition:
     """Return what a condition says about the row of one lookup, in the columns of its slot."""
     match condition:
-        case Junction(op, parts):
-            end = next((at + 1 for at, x in enumerate(parts) if op == "&&" and may_fail(x)), None)
-            return junction(op, [_of_lookup(part, number) for part in parts[:end]])
+        case Junction(connective, parts):
+            end = next(
+                (at + 1 for at, x in enumerate(parts) if connective == "&&" and may_fail(x)), None
+            )
+            return junction(connective, [_of_lookup(part, number) for part in parts[:end]])
         case Split(test, then, otherwise):
             branches = _of_lookup(then, number), _of_lookup(otherwise, number)
             return None if branches == (None, None) else Split(test, *branches)
@@ -140,7 +134,7 @@ def _of_lookup(condition: Condition, number: int) -> Condition:
 class _LookupReader(ConditionReader):
     def __init__(self, columns: ColumnFinder, scope: Term) -> None:
         super().__init__(columns, scope)
-        self._repeated: list[tuple[Comparison, Term, Term]] = []
+        self._repeated: list[tuple[Comparison[Term], Term, Term]] = []
         """Each `all` that makes one test: that of its first item, that item, and the List."""
 
     def _of_each_item(self, condition: Condition, first: Term, items: Term) -> Condition:
@@ -155,7 +149,7 @@ class _LookupReader(ConditionReader):
         """
         for test, first, items in self._repeated:
             existence = _of_lookup(test, number)
-            if not (isinstance(existence, Comparison) and existence[:2] == EXISTS):
+            if not (isinstance(existence, Comparison) and existence.criterion == EXISTS):
                 continue
             varying = [x for x in lookup.components if self._uses(x[1], first)]
             others = [x for x in lookup.components if not self.is_invariant(x[1])]

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from somart.core.model.query import EQUAL, Step, head_length, late_selection, with_step
+from somart.core.model.query import EQUAL, Comparison, Step, head_length, late_selection, with_step
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -23,7 +23,7 @@ from ..resolve.code.scopes import Var
 from ..resolve.data_flow.each_sources import EachSources
 from .code import Args, Code, Source
 from .columns import ColumnFinder, Path, Term
-from .conditions import Comparison, conjuncts, parts_of
+from .conditions import conjuncts, parts_of
 from .data_flow import DataFlow
 from .joins import may_fail
 from .policy_filters import PolicyFilter, policy_filters

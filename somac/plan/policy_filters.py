@@ -13,6 +13,7 @@ from typing import NamedTuple, cast
 
 from somart.core.model import query as q
 from somart.core.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD
+from somart.core.model.query import Comparison, Junction, Split
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
@@ -22,16 +23,7 @@ from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
 from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms
-from .conditions import (
-    Comparison,
-    Condition,
-    ConditionReader,
-    Junction,
-    Split,
-    junction,
-    operands_of,
-    parts_of,
-)
+from .conditions import Condition, ConditionReader, junction, operands_of, parts_of
 
 _TOTAL_STEPS = (FIELD, OPTIONAL_FIELD, ITEMS, "key", "int", "default", "lowercase", "uppercase")
 """The steps of a column that fail for no row of the declared type."""
@@ -155,13 +147,13 @@ class _PolicyReader(ConditionReader):
         self._eager |= {id(x.node): x for x in term.bound.values() if isinstance(x, Term)}
         return condition
 
-    def compare(self, path: Path, op: str, operand: Term) -> Condition:
+    def compare(self, path: Path, op: q.Operator, operand: Term) -> Condition:
         is_field = all(step[0] in _TOTAL_STEPS for step in path.steps)
         self._is_exact &= is_field and not q.is_untyped(self._columns.column(path))
         self._is_exact &= op != q.PREFIX or not path.type.absence
         return super().compare(path, op, operand)
 
-    def _comparison(self, left: Term, op: str, right: Term, holds: bool) -> Condition:
+    def _comparison(self, left: Term, op: q.Operator, right: Term, holds: bool) -> Condition:
         # The variables of a helper that gives a field are not seen here.
         sides = (side for side in (left, right) if not self.is_invariant(side))
         self._is_exact &= not any(self._calls_helper(side) for side in sides)
@@ -231,8 +223,8 @@ class _PolicyReader(ConditionReader):
 def _plannable(code: Code, condition: Condition) -> Condition:
     """Leave to the policy itself what selects no range, or depends on how policies recurse."""
     match condition:
-        case Junction(op, parts):
-            return junction(op, [_plannable(code, part) for part in parts])
+        case Junction(connective, parts):
+            return junction(connective, [_plannable(code, part) for part in parts])
         case Split(test, then, otherwise):
             branches = _plannable(code, then), _plannable(code, otherwise)
             return None if _may_cycle(code, test) else Split(test, *branches)

@@ -20,7 +20,7 @@ from ..resolve.stored.stored_names import stored_names
 from .code import Code
 from .key_fields import key_field
 from .read_lists import Collections
-from .read_terms import Choice, Items, Query, Record, Symbol, TermBuilder, Unplannable
+from .read_terms import Choice, Items, PendingQuery, Record, Symbol, TermBuilder, Unplannable
 from .stages import Stage, Steps
 
 _PLAIN_FIELD = re.compile(r"\.(\w+):\w+")
@@ -118,7 +118,7 @@ class SlotReads:
         if isinstance(rows, Choice):
             extend = partial(self.extended, stage=stage, args=args, condition=condition)
             return self._build.each_branch(rows, partial(extend, steps=steps))
-        if not isinstance(rows, Query):
+        if not isinstance(rows, PendingQuery):
             return self._collections.call(stage.node, stage.method, (rows, *args))
         for step in steps:
             rows = rows._replace(steps=q.with_step(rows.steps, step, lambda one: one.name))
@@ -132,14 +132,14 @@ class SlotReads:
 
     def run(self, query: Symbol, is_scan: bool = False) -> Symbol:
         """Return the result of a query."""
-        if not isinstance(query, Query):
+        if not isinstance(query, PendingQuery):
             return query
         build, (slot, part, _) = self._build, query.source
         if _is_encrypted(slot) and query.steps:
             raise Unplannable(f"it queries the encrypted slot '{slot[1].name}'")
         hides, (skipped, needed) = self._hides_rows(slot), self._window(query)
-        marks = [r.NARROWED] if _is_narrowed(query) else []
-        detail = *self._name(slot), part, None if is_scan else query.steps, *marks
+        steps = None if is_scan else query.steps
+        detail = r.QueryRead(*self._name(slot), part, steps, _is_narrowed(query))
         readable = query.readable(query.condition)
         keys = build.read(r.QUERY, detail, query.condition, readable, hides, needed)
         key = build.add(r.ITEM, None, keys)
@@ -154,7 +154,7 @@ class SlotReads:
             return result._replace(tests=(*result.tests, build.add(r.AFTER, None, key, skipped)))
         return result
 
-    def _listed_row(self, query: Query, key: int) -> Symbol:
+    def _listed_row(self, query: PendingQuery, key: int) -> Symbol:
         """Return the row of each key of a query."""
         build, slot = self._build, query.source.slot
         values = {x: build.fixed_value(query.condition, x) for x in query.policy_columns}
@@ -168,7 +168,7 @@ class SlotReads:
             build.known_fields[row, name] = key
         return row
 
-    def _window(self, query: Query) -> tuple[int, int]:
+    def _window(self, query: PendingQuery) -> tuple[int, int]:
         """Return how many items a query skips, and how many it needs with those, or `()`."""
         build = self._build
         zero = skipped = build.constant(0)
@@ -199,7 +199,7 @@ def is_in_database(program: Program, slot: FoundSlot) -> bool:
     return is_shared_slot(program, slot[0], [prop.name for prop in slot[1].properties])
 
 
-def _is_narrowed(query: Query) -> bool:
+def _is_narrowed(query: PendingQuery) -> bool:
     """Return whether a query would read far fewer rows without a statement."""
     stages = [stage for stage, _ in query.stages]
     is_count = bool(query.steps) and query.steps[-1].name == "count"

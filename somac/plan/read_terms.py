@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from somart.core.model import read_plan as r
-from somart.core.model.query import EQUAL, Columns, Step
+from somart.core.model.query import EQUAL, Columns, Criterion, Step
 from somart.core.model.read_plan import Term, Terms
 
 from ..frontend import nodes as n
@@ -49,7 +49,7 @@ class Function(NamedTuple):
     call: Callable[[Symbol], Symbol]
 
 
-class Query(NamedTuple):
+class PendingQuery(NamedTuple):
     """A query that has not run yet. `readable` gives the policies' condition for its own."""
 
     source: Source
@@ -61,7 +61,7 @@ class Query(NamedTuple):
     """The columns whose equalities the policies are planned with."""
 
 
-Symbol = int | Choice | Record | Listed | Items | Function | Query
+Symbol = int | Choice | Record | Listed | Items | Function | PendingQuery
 """An int is the position of a term."""
 
 _OTHER_VALUE = "a computed collection"
@@ -204,7 +204,7 @@ class TermBuilder:
     def fixed_value(self, condition: int, column: str) -> int:
         """Return the operand of the `==` with which a condition fixes a column, or else `()`."""
         op, detail, inputs = self.terms[condition]
-        if op == r.COMPARE and detail == (column, EQUAL):
+        if op == r.COMPARE and detail == Criterion(column, EQUAL):
             return inputs[0]
         parts = inputs if op in (r.AND, r.OR) else inputs[1:] if op == r.IF else ()
         values = [self.fixed_value(part, column) for part in parts]

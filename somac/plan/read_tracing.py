@@ -9,6 +9,7 @@ from itertools import product
 from somart.core.model import query as q
 from somart.core.model import read_plan as r
 from somart.core.model.index_spec import partial_row
+from somart.core.model.query import Comparison, Junction, Split
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
@@ -22,12 +23,21 @@ from ..resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from ..resolve.code.scopes import Var
 from .code import Source
 from .columns import Term
-from .conditions import Comparison, Condition, Junction, Split
+from .conditions import Condition
 from .pipelines import Instance, ProgramPipelines
 from .policy_filters import PolicyFilter, Reading
 from .read_lists import Collections
 from .read_slots import SlotReads
-from .read_terms import Function, Listed, Query, Record, Symbol, TermBuilder, Unplannable, choice
+from .read_terms import (
+    Function,
+    Listed,
+    PendingQuery,
+    Record,
+    Symbol,
+    TermBuilder,
+    Unplannable,
+    choice,
+)
 from .stages import Stage
 
 EARLY_BUILTINS = frozenset(name for name, builtin in BUILTINS.items() if builtin.runs_early)
@@ -355,7 +365,7 @@ class _Frame:
         policies = pipelines[0].policies if pipelines and slots.is_restricted else ()
         columns = {x: None for policy in policies for read in policy.readings for x in read.columns}
         readable = partial(self._readable, policies)
-        query = Query(source, readable, build.true, policy_columns=(*columns,))
+        query = PendingQuery(source, readable, build.true, policy_columns=(*columns,))
         return query if pipelines else slots.run(query, is_scan=True)
 
     def _readable(self, policies: Sequence[PolicyFilter], own: int) -> int:
@@ -389,7 +399,7 @@ class _Frame:
         if stage.method == "join" and isinstance(stage.condition, Comparison):
             field = partial(build.field, name=literal_string(stage.args[1]) or "")
             values = build.operand(self._trace.collections.mapped(args[0], field))
-            condition = build.add(r.COMPARE, stage.condition[:2], values)
+            condition = build.add(r.COMPARE, stage.condition.criterion, values)
         else:
             condition = self.condition(stage.condition)
         extended = partial(self._trace.slots.extended, rows, stage, args, condition)
@@ -411,9 +421,11 @@ class _Frame:
         positions = map(build.constant, range(len(q.SEARCH_OPERATORS)))
         operands = [build.add(r.CALL, r.SEARCH_OPERAND, args[0], at) for at in positions]
         parts = [build.add(r.UNKNOWN, "a search")]
-        if column := stage.options.get("column"):
+        if column := str(stage.options.get("column", "")):
             pairs = zip(q.SEARCH_OPERATORS, operands, strict=True)
-            parts[:0] = [build.add(r.COMPARE, (column, op), operand) for op, operand in pairs]
+            parts[:0] = [
+                build.add(r.COMPARE, q.Criterion(column, op), operand) for op, operand in pairs
+            ]
         condition = build.add(r.AND, None, *parts)
         searched = self._trace.slots.extended(rows, stage, args, condition, stage.steps[0])
         return choice(build.is_unit(operands[0]), rows, searched)
@@ -447,9 +459,9 @@ class _Frame:
             case Comparison(column, op, operand):
                 value = self._operand(operand)
                 value = value if op in (q.UNEQUAL, q.RESIDUAL) else build.operand(value)
-                return build.add(r.COMPARE, (column, op), value)
-            case Junction(op, parts):
-                return build.add(op, None, *map(self.condition, parts))
+                return build.add(r.COMPARE, q.Criterion(column, op), value)
+            case Junction(connective, parts):
+                return build.add(connective, None, *map(self.condition, parts))
             case Split(test, then, otherwise):
                 branches = self.condition(then), self.condition(otherwise)
                 return build.add(r.IF, None, self._operand(test), *branches)

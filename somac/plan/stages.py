@@ -1,18 +1,18 @@
 """The calls and loops that can be part of a query, and the steps that each stands for.
 
-A stage is a method of `somart.core.std.queries.Query`, which must add the same steps.
+A stage is a method of `somart.core.std.queries.LazyQuery`, which must add the same steps.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from enum import IntEnum
 from itertools import product
-from typing import NamedTuple
+from typing import Literal, NamedTuple, get_args
 
 from somart.core.model import query as q
 from somart.core.model.index_spec import ITEMS, STATE
-from somart.core.model.query import Step
+from somart.core.model.query import Comparison, Step
 from somart.core.model.row_expression import path_tree, step_of
 from somart.core.values.field_names import declared_field
 
@@ -27,7 +27,7 @@ from ..typecheck.rules.orders import DIRECTIONS, SortKey, key_count, sort_keys, 
 from .choices import string_choices
 from .code import Args, Code
 from .columns import ColumnFinder, Path, Term, is_spread
-from .conditions import Comparison, Condition, ConditionReader, junction, parts_of
+from .conditions import OPERATORS, Condition, ConditionReader, junction, parts_of
 from .expressions import sort_columns, value_path
 from .folds import EXACT_SUMS, FoldReader, StoredFold
 from .joins import Join, joins_of
@@ -44,35 +44,90 @@ class Demand(IntEnum):
     SOME = 2
 
 
+StageMethod = Literal[
+    "filter",
+    "filter_by",
+    "candidates",
+    "matching",
+    "find",
+    "any",
+    "all",
+    "text_search",
+    "sort",
+    "sort_by",
+    "extreme_by",
+    "presorted",
+    "reverse",
+    "map",
+    "pluck",
+    "select",
+    "flatten",
+    "join",
+    "take",
+    "top",
+    "bottom",
+    "drop",
+    "slice",
+    "first",
+    "last",
+    "nth",
+    "item",
+    "len",
+    "count",
+    "count_by",
+    "distinct",
+    "sum",
+    "reduce",
+    "aggregate",
+    "agg",
+    "loop",
+    "response",
+]
+_METHODS: dict[str, StageMethod] = {
+    **{method: method for method in get_args(StageMethod)},
+    **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), "aggregate"),
+    **dict.fromkeys(ROW_STREAMS, "response"),
+}
+"""The method that evaluates each builtin."""
+
+
+class _Builtin(NamedTuple):
+    further_arguments: Container[int]
+    steps: tuple[Steps, ...]
+
+
+def _steps(*names: q.StepName) -> tuple[Steps, ...]:
+    return (tuple(map(Step, names)),)
+
+
 _BUILTINS = {
-    # name: (the numbers of further arguments, its steps)
-    **dict.fromkeys(("take", "top", "item"), ((1,), "take")),
-    **dict.fromkeys(("any", "all"), ((1,), "filter exists")),
-    **dict.fromkeys(("map", "pluck"), ((1,), "map")),
-    **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), ((1,), "fold")),
-    **dict.fromkeys(ROW_STREAMS, ((0, 1), "search")),  # so that an index gives the order
-    "filter": ((1,), "filter"),
-    "filter_by": ((2, 3), "filter"),
-    "find": ((1,), "filter take"),
-    "count": ((1,), "filter count"),
-    "count_by": ((2,), "filter count"),
-    "len": ((0,), "count"),
-    "sort": ((0, 1), "sort"),
-    "sort_by": (range(1, 13), "sort"),
-    TEXT_SEARCH: (range(2, 100), "filter sort"),
-    "reverse": ((0,), "reverse"),
-    "select": (range(1, 100), "map"),
-    "flatten": ((0,), "flatten"),
-    "drop": ((1,), "drop"),
-    "slice": ((1, 2), "drop take"),
-    "nth": ((1,), "drop take"),
-    "first": ((0,), "take"),
-    "last": ((0,), "reverse take"),
-    "bottom": ((1,), "reverse take"),
-    "distinct": ((0, 1), "distinct"),
-    "sum": ((0,), "fold"),
-    "reduce": ((2,), "fold"),
-    "agg": (range(2, 100), "fold"),
+    **dict.fromkeys(("take", "top", "item"), _Builtin((1,), _steps("take"))),
+    **dict.fromkeys(("any", "all"), _Builtin((1,), _steps("filter", "exists"))),
+    **dict.fromkeys(("map", "pluck"), _Builtin((1,), _steps("map"))),
+    **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),
+    **dict.fromkeys(ROW_STREAMS, _Builtin((0, 1), _steps("search"))),  # for the order of an index
+    "filter": _Builtin((1,), _steps("filter")),
+    "filter_by": _Builtin((2, 3), _steps("filter")),
+    "find": _Builtin((1,), _steps("filter", "take")),
+    "count": _Builtin((1,), _steps("filter", "count")),
+    "count_by": _Builtin((2,), _steps("filter", "count")),
+    "len": _Builtin((0,), _steps("count")),
+    "sort": _Builtin((0, 1), _steps("sort")),
+    "sort_by": _Builtin(range(1, 13), _steps("sort")),
+    TEXT_SEARCH: _Builtin(range(2, 100), _steps("filter", "sort")),
+    "reverse": _Builtin((0,), _steps("reverse")),
+    "select": _Builtin(range(1, 100), _steps("map")),
+    "flatten": _Builtin((0,), _steps("flatten")),
+    "drop": _Builtin((1,), _steps("drop")),
+    "slice": _Builtin((1, 2), _steps("drop", "take")),
+    "nth": _Builtin((1,), _steps("drop", "take")),
+    "first": _Builtin((0,), _steps("take")),
+    "last": _Builtin((0,), _steps("reverse", "take")),
+    "bottom": _Builtin((1,), _steps("reverse", "take")),
+    "distinct": _Builtin((0, 1), _steps("distinct")),
+    "sum": _Builtin((0,), _steps("fold")),
+    "reduce": _Builtin((2,), _steps("fold")),
+    "agg": _Builtin(range(2, 100), _steps("fold")),
 }
 TESTS = ("filter", "find", "any", "all", "count")
 PASSING = ("sort", "sort_by", "reverse", "map", "pluck", "select", "flatten", "drop")
@@ -106,7 +161,7 @@ class Stage(NamedTuple):
     """
 
     node: n.Node
-    method: str
+    method: StageMethod
     args: Args
     steps: tuple[Steps, ...]
     ends: bool = True
@@ -137,7 +192,7 @@ def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
             name, args = "item", (target, position)
     if name in _JOINS:
         return _join_call(code, body, name, args)
-    if name not in _BUILTINS or len(args) - 1 not in _BUILTINS[name][0]:
+    if name not in _BUILTINS or len(args) - 1 not in _BUILTINS[name].further_arguments:
         return None
     if name in (*TESTS, "map", "reduce") and code.function(body, args[-1]) is None:
         return None
@@ -195,10 +250,6 @@ def loop_test(loop: n.For) -> tuple[n.If, bool] | None:
     return None
 
 
-def _steps(names: str) -> tuple[Steps, ...]:
-    return (tuple(map(Step, names.split())),)
-
-
 class StageBuilder:
     """Builds the stage at `term`. `row` is an item, if that is made of a row of one source."""
 
@@ -212,12 +263,10 @@ class StageBuilder:
         if name in _JOINS:
             return self._join(call)
         ends = name not in (*PASSING, "filter", "filter_by", TEXT_SEARCH)
-        stage = Stage(self._term.node, name, args, _steps(_BUILTINS[name][1]), ends)
+        stage = Stage(self._term.node, _METHODS[name], args, _BUILTINS[name].steps, ends)
         if name in ROW_STREAMS:
             fields = self._types.declarations.fields(self._types.of(call.input).element) or ()
-            return stage._replace(
-                method="response", options={"builtin": name, "fields": (*fields,)}
-            )
+            return stage._replace(options={"builtin": name, "fields": (*fields,)})
         if name in TESTS:
             return self._test(stage, call)
         if name == TEXT_SEARCH:
@@ -225,7 +274,9 @@ class StageBuilder:
         if name in ("filter_by", "count_by"):
             op, path = literal_string(args[1]) if args[2:] else q.EQUAL, self._field(args[0])
             reader, value = ConditionReader(self._columns, self._term), self._term.at(args[-1])
-            return stage._replace(condition=path and reader.compare(path, op or "", value))
+            return stage._replace(
+                condition=path and reader.compare(path, OPERATORS[op or ""], value)
+            )
         if name in ("sort", "sort_by", "min_by", "max_by"):
             return self._sort(stage, call)
         if name in ("map", "pluck"):
@@ -234,7 +285,7 @@ class StageBuilder:
             return self._in_store(self._fold(stage, call, following), call, following)
         if name in ("item", "slice") and len(args) == 1:
             if isinstance(args[0], n.Int) and args[0].value < 0:
-                return stage._replace(steps=_steps("reverse take"))
+                return stage._replace(steps=_steps("reverse", "take"))
             return stage._replace(steps=_steps("drop")) if name == "slice" else stage
         return stage
 
@@ -340,7 +391,7 @@ class StageBuilder:
         if writes or id(body.root) in self._code.recursive or (tested and tested.args):
             return tested
         stops = may_stop(loop)
-        step = "search" if stops else "fold"
+        step: q.StepName = "search" if stops else "fold"
         stream = Stage(loop, "loop", (), _steps(step), options={"stops": stops})
         if not (found and tested):
             return stream
@@ -351,7 +402,7 @@ class StageBuilder:
         )
         if None in parts or not is_typed or not found[1]:
             return tested
-        steps = _steps(f"filter {step}")
+        steps = _steps("filter", step)
         return stream._replace(args=(found[0].condition,), steps=steps, condition=tested.condition)
 
     def _tested(
@@ -367,7 +418,7 @@ class StageBuilder:
         )
         if exits and self._code.only_reads(term.body, term.node):
             condition = ConditionReader(self._columns, term).read(term)
-            steps = _steps("filter take")
+            steps = _steps("filter", "take")
             return Stage(loop, "matching", (test.condition,), steps, condition=condition)
         if has_value and holds and not all(map(self._has_no_value, last)):
             return None
@@ -392,7 +443,7 @@ class StageBuilder:
         untyped = not all(self._is_typed(key.by, fields) for key in keys)
         if name != "sort_by":
             if untyped:
-                return stage._replace(method="aggregate", options={"name": name})
+                return stage._replace(options={"name": name})
             word = "desc" if name == "max_by" else "asc"
             keys = [SortKey(call.args[0], n.Str(word, (word,)))]
         found = [(key, self._sort_columns(key.by, fields)) for key in keys]
@@ -456,7 +507,7 @@ class StageBuilder:
         if is_sorted and direction in DIRECTIONS and (order := self._columns.sort_column(path)):
             (sort,) = _sort_steps([(SortKey(key, *args[1:2]), order)], untyped=False)
             return stage._replace(
-                steps=((*sort, Step("map")),), options={"order": (direction, *order)}
+                steps=((*sort, Step("map")),), options={"order": order, "direction": direction}
             )
         if following == "flatten":  # which keeps a `()` as an item
             is_list = path and path.type.kind == "List" and not path.type.absence
@@ -499,7 +550,7 @@ class StageBuilder:
             any_order = number.kind in EXACT_SUMS
             steps = (Step("fold", any_order=any_order),)
             if call.args:
-                stage, options["name"] = stage._replace(method="aggregate"), call.name
+                options["name"] = call.name
         return stage._replace(steps=(steps,), options={**options, "any_order": any_order})
 
 

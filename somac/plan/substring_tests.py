@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from somart.core.model import query as q
 from somart.core.model.index_spec import FIELD, OPTIONAL_FIELD
+from somart.core.model.query import Comparison
 
 from ..frontend import nodes as n
 from .columns import ColumnFinder, Path, Term, inlined_terms
-from .conditions import Comparison, Condition, ConditionReader, operands_of, parts_of
+from .conditions import Condition, ConditionReader, operands_of, parts_of
 
 _TESTS = ("contains", "starts_with", "ends_with")
 _EMPTY_DEFAULT = "default", "string", ""
@@ -57,7 +58,7 @@ class _SubstringReader(ConditionReader):
     def _call(self, term: Term) -> Condition:
         return self._substring_test(term) or super()._call(term)
 
-    def _substring_test(self, term: Term) -> Comparison | None:
+    def _substring_test(self, term: Term) -> Comparison[Term] | None:
         name, args = self._code.builtin(term.body, term.node)
         if name not in _TESTS or len(args) != 2 or not self.is_invariant(term.at(args[1])):
             return None
@@ -66,7 +67,7 @@ class _SubstringReader(ConditionReader):
             return None
         return Comparison(self._columns.column(path), q.SUBSTRING, term.at(args[1]))
 
-    def compare(self, path: Path, op: str, operand: Term) -> Condition:
+    def compare(self, path: Path, op: q.Operator, operand: Term) -> Condition:
         self.may_fail |= path.type.dynamic or q.is_computed(self._columns.column(path))
         if op == q.EQUAL and _is_stored_text(path):
             return Comparison(self._columns.column(path), q.SUBSTRING, operand)

@@ -21,6 +21,7 @@ import msgspec
 import trio
 
 from ..core.base import limits
+from ..core.base.data_files import InMemoryFiles
 from ..core.base.generated_modules import execute_module
 from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, Identity, call_scope
@@ -28,6 +29,7 @@ from ..core.errors import FINAL, UNDEFINED_VARIABLE, SomaError
 from ..core.executor.audit.edit_log import Author
 from ..core.executor.audit.operator_writes import finish_operator_write
 from ..core.executor.awaited_jobs import missing_job_warnings
+from ..core.model.program_spec import QUERY_METHOD
 from ..core.model.wire_form import WireForm
 from ..core.model.workflow_spec import is_generated
 from ..core.parts import RUNTIME
@@ -133,7 +135,7 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
         raise SomaError("invalid request: the variables are not a Map")
     clock, stated = _Deadline(), _stated_request(app, request.by)
     compiled = await _compile(app, request, list(variables))
-    cell, method = _bind(app, compiled["python"], clock, stated)
+    cell, method = _bind(app, compiled["python"], compiled["files"], clock, stated)
     end = app.new_key()
 
     async def body() -> dict[str, Any]:
@@ -179,8 +181,8 @@ def _shown(
     return {"result": shown, "variables": encoded}
 
 
-async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict[str, str]:
-    """Return the generated module, `python`, and the lines of its `warnings`.
+async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict[str, Any]:
+    """Return the generated module, `python`, its data `files`, and the lines of its `warnings`.
 
     A process keeps the compiler off the event loop and the heap.
     """
@@ -211,7 +213,7 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict
         if done.returncode:
             reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
             raise SomaError(f"the compiler failed: {reason}")
-        response: dict[str, str] = json.loads(done.stdout)
+        response: dict[str, Any] = json.loads(done.stdout)
         if "error" in response:
             raise SomaError(response["error"])
         return response
@@ -228,12 +230,13 @@ def _compiler_path(package: Path | None) -> str:
 
 
 def _bind(
-    app: App, python: str, clock: _Deadline, request: dict[str, Value] | None
+    app: App, python: str, files: dict[str, str], clock: _Deadline, request: dict[str, Value] | None
 ) -> tuple[Cell, Callable[..., Any]]:
     """Return the running cell that the module adds a handler to, and that handler bound to it."""
     module = ModuleType("soma_eval")
     module.__file__ = "<soma eval>"
     module.__package__ = app.spec.package  # it may import the program's types
+    vars(module).update(__loader__=InMemoryFiles(files))
     execute_module(module, python)
     namespace = vars(module)
     namespace["preempt"] = clock
@@ -251,7 +254,9 @@ class _Extended:
         self._soma_cell = cell
         self.delegate, self.delegate_async = calls.delegate, calls.delegate_async
         for name, member in compiled.soma_members().items():
-            if isinstance(member, FunctionType) and not hasattr(type(cell), name):
+            # With the new handler, the name of a query may have passed to another one.
+            is_new = name.startswith(QUERY_METHOD) or not hasattr(type(cell), name)
+            if isinstance(member, FunctionType) and is_new:
                 setattr(self, name, MethodType(member, self))
 
     def __getattr__(self, name: str) -> Any:

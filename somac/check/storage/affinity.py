@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from somart.core.model.program_spec import STATES
+from somart.core.model.query import Comparison
 
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program
-from ...plan.conditions import Comparison, conjuncts
+from ...plan.conditions import conjuncts
 from ...plan.pipelines import pipelines_of
 from ...resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ...resolve.code.bodies import Body

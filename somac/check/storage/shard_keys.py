@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import NamedTuple
 
-from somart.core.model.query import key_columns
+from somart.core.model.query import Comparison, key_columns
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
@@ -16,7 +16,7 @@ from ...frontend.base.limits import SHARD_KEY_SIZE
 from ...frontend.catalogue.builtins import HIGHER_ORDER, Effect, Items, items_of
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.syntax.printer import expr_text
-from ...plan.conditions import Comparison, conjuncts
+from ...plan.conditions import conjuncts
 from ...plan.pipelines import pipelines_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string

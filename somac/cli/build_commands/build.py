@@ -114,7 +114,13 @@ def _files(
 ) -> tuple[str, dict[str, str | bytes]]:
     from ...codegen import generate
     from ...codegen.certificate import certificate
-    from ...codegen.package import PackageOptions, package_files, package_name, project_name
+    from ...codegen.package import (
+        PackageOptions,
+        format_data,
+        package_files,
+        package_name,
+        project_name,
+    )
 
     runtime = "somart" if shared else "._somart"
     generated = generate(without_helpers(unit.program), unit.manifest, runtime=runtime)
@@ -122,6 +128,7 @@ def _files(
     with module_cache(str(unit.path), f"black {version('black')}") as memo:
         modules, source_map = _formatted(generated, names, memo)
     data: dict[str, str | bytes] = {names[s.path]: s.text for s in unit.program.sources}
+    data.update({name: format_data(text) for name, text in generated.data_files.items()})
     data["source_map.json"] = json.dumps(source_map, ensure_ascii=False) + "\n"
     data.update(_static_files(static_folder(unit), STATIC))
     if frontend := unit.manifest.serve.frontend:

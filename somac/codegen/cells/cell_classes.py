@@ -59,6 +59,7 @@ from ..lowering import (
     RoutineLowering,
     StraightLineLowering,
 )
+from ..lowering.query_methods import QueryMethod
 from ..naming.routines import Routine
 from ..python.code_writer import CodeLine, CodeWriter, Method
 from ..python.literals import value_of
@@ -86,7 +87,7 @@ class Slot(NamedTuple):
     type: str
     properties: list[Property]
     shared: bool
-    layout: dict[str, object]  # the other keywords of `SlotDecl`, which the compiler derived
+    layout: str  # the expression for the other keywords of `SlotDecl`, which the compiler derived
 
 
 class Transition(NamedTuple):
@@ -208,6 +209,7 @@ class CellClass(NamedTuple):
     tests: list[Assertion | PropertyTest | BlockTest]
     scenario_helpers: list[tuple[Span, Method]]
     key_methods: dict[str, Method]
+    queries: list[QueryMethod]
 
     @property
     def base_name(self) -> str:
@@ -307,6 +309,7 @@ class CellLowering:
             tests=list(self._tests()) if cell.kind == "test" else [],
             scenario_helpers=list(self._scenario_helpers()),
             key_methods=self._module.key_methods.get(id(cell), {}),
+            queries=list(self._module.queries_of(cell).by_name.values()),
         )
 
     # --- declarations ---
@@ -364,7 +367,7 @@ class CellLowering:
                     self._slot_layout(slot, unique),
                 )
 
-    def _slot_layout(self, slot: n.Slot, unique: Sequence[Sequence[str]]) -> dict[str, object]:
+    def _slot_layout(self, slot: n.Slot, unique: Sequence[Sequence[str]]) -> str:
         program = self._routines.program
         layout = {
             "table": self._former(slot),
@@ -373,10 +376,11 @@ class CellLowering:
             "fully_listed": slot.name in self._module.fully_listed,
             "any_key": slot.name in self._module.any_key,
             "unique": unique,
-            "indexes": tuple(map(str, plans_of(program).layout((self._cell, slot)).indexes)),
-            "plans": plans_of(program).packaged((self._cell, slot)),
         }
-        return {name: value for name, value in layout.items() if value}
+        plans, declared = plans_of(program), (self._cell, slot)
+        name = f"{self._cell.name}.{slot.name}"
+        indexes = plans.layout(declared).indexes
+        return self._module.plans.layout(name, layout, indexes, plans.packaged(declared))
 
     def _machines(self) -> Iterator[StateMachine]:
         numbers = count(1)
@@ -418,6 +422,7 @@ class CellLowering:
 
     def _body(self, routine: Routine, span: Span, copy: Instance | None = None) -> list[CodeLine]:
         out = CodeWriter(span)
+        free_temporaries = routine.names.checkpoint()
         lowering = RoutineLowering(self._module, routine, out, copy)
         lowering.begin()
         lowering.convert_parameters()
@@ -432,6 +437,7 @@ class CellLowering:
             mark_unused(lines, routine)
             self._continuations[loop.digest] = loop, method._replace(body=lines)
         mark_unused(out.lines, routine)
+        free_temporaries()  # so that its straight-line code lowers each query alike
         return out.lines
 
     def _handler(self, name: str, handler: n.Handler) -> Handler:
@@ -558,14 +564,15 @@ class CellLowering:
         returns = self._module.responses.value(routine)
         return None if returns is None else runtime_type(returns)
 
-    def _read_plan(self, routine: Routine) -> tuple[str, dict[str, PyExpr]] | None:
+    def _read_plan(self, routine: Routine) -> tuple[PyExpr, dict[str, PyExpr]] | None:
         """Return the `HandlerInfo.read_plan` of a handler that can be called from outside."""
         if isinstance(terms := self._module.straight_line.plans.get(routine, ""), str):
             return None
         called = {term.detail for term in terms if term.op == CALL}
         names = sorted(called & {*EARLY_BUILTINS, SEARCH_OPERAND})
         builtins = {name: PyExpr(f"{self._module.use('std')}.{name}") for name in names}
-        return str(terms), builtins
+        decoder = self._module.plans.read_plan(f"{self._cell.name}.{routine.name}", terms)
+        return PyExpr(decoder), builtins
 
     def _invariants(self) -> Iterator[Invariant]:
         numbers = count(1)

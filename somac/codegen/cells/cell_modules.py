@@ -3,7 +3,8 @@
     cell Shop { memory { … }  on buy() { … } }
 
 becomes `class Shop(_ShopBase)` in `shop.py`, with what the user wrote, and `class _ShopBase(Cell)`
-in `_shop_base.py`, with the specifications, plans and helper methods.
+in `_shop_base.py`, with the specifications, queries and helper methods. Its plans are data, in
+`_shop_plans.json`.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from ...frontend import nodes as n
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.program import sections
 from ...frontend.source import Source
+from ..descriptions.plan_file import PLANS
 from ..lowering import ModuleContext
 from ..python.nesting_limits import check_nesting
 from ..python.stage_marks import StageTable, stage_table, unmarked
@@ -25,6 +27,7 @@ from .cell_classes import CellLowering
 
 _OUTSIDE_STRINGS = re.compile(r"""[^"']*(?:"[^"\\]*"(?!")[^"']*)*""")
 """Matches the start of a line if each string in it is simple and has ended."""
+_DOCSTRING = re.compile(r'\n +""".*?"""', re.DOTALL)
 
 _Imports = list[tuple[str, list[str]]]
 """Modules, each with the names to import from it."""
@@ -52,7 +55,7 @@ class _Classes:
 
     def uses(self, name: str) -> bool:
         """Return whether the code refers to a global name. Only doubtful cases are parsed."""
-        text, is_mentioned = self.text, False
+        text, is_mentioned = self._code, False
         # A match takes the rest of its line, which may be very long, and is just as doubtful.
         for mention in re.finditer(rf"{name}(?<![\w.\"']{name})(?![\w=\"']).*", text):
             before = text[text.rfind("\n", 0, mention.start()) : mention.start()]
@@ -60,6 +63,10 @@ class _Classes:
                 return True
             is_mentioned = True
         return is_mentioned and name in self._names
+
+    @cached_property
+    def _code(self) -> str:
+        return _DOCSTRING.sub("", self.text)
 
     @cached_property
     def _names(self) -> set[str]:
@@ -73,6 +80,8 @@ class CellModules:
         self._cell, self._context, self._runtime = cell, context, runtime
         self._classes = [CellLowering(context, inner).lower() for inner in _cells_postorder(cell)]
         self._name = context.routines.names.of(cell).module
+        plans = context.plans.text()
+        self.data_files = {f"_{self._name}_plans.json": plans} if plans else {}
 
     def render(self, split: bool) -> list[GeneratedModule]:
         """Return the private module and then the cell's, or one module with both."""
@@ -83,8 +92,11 @@ class CellModules:
             return [self._module(self._name, title, bases + cells, [], app)]
         private = f"_{self._name}_base"
         subclasses = [cell.class_name for cell in self._classes if bases.uses(cell.class_name)]
-        derived = f"The specifications, plans and helper methods of `{self._name}.py`."
-        own: _Imports = [(f".{private}", [cell.base_name for cell in self._classes])]
+        derived = f"The specifications, queries and helper methods of `{self._name}.py`."
+        imported = [cell.base_name for cell in self._classes]
+        if cells.uses(PLANS):
+            imported.append(PLANS)
+        own: _Imports = [(f".{private}", imported)]
         return [
             self._module(private, derived, bases, [], [*app, (f".{self._name}", subclasses)]),
             self._module(self._name, title, cells, own, []),
@@ -104,6 +116,10 @@ class CellModules:
         context = self._context
         offered = context.imports.union(*(cell.runtime_names() for cell in self._classes))
         used = set(filter(classes.uses, offered))
+        has_bases = not local
+        plan_file = next(iter(self.data_files), "") if has_bases else ""
+        if plan_file:
+            used.add("std")
         runtime: _Imports = [
             (self._runtime, list(used - {"enforced_rules"})),
             (f"{self._runtime}.core.executor", list(used & {"enforced_rules"})),
@@ -114,6 +130,7 @@ class CellModules:
         head = render(
             "cell_imports.py.j2",
             title=title,
+            plan_file=plan_file,
             decimals=has_decimals and classes.uses("Decimal"),
             groups=list(map(_sorted, groups)),
             type_imports=_sorted(type_only),

@@ -9,8 +9,9 @@ functions take a `state.Lowering`.
 """
 
 from .context import ModuleContext
+from .query_methods import SNAPSHOT
 from .routine import RoutineLowering
-from .straight_line import SNAPSHOT, StraightLineLowering
+from .straight_line import StraightLineLowering
 
 __all__ = [
     "SNAPSHOT",

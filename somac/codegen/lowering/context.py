@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ...frontend import nodes as n
 from ..analysis.effect_analysis import EffectAnalysis
 from ..analysis.straight_line import StraightLineCode
 from ..analysis.type_inference import TypeInference
+from ..descriptions.plan_file import PlanFileWriter
 from ..descriptions.response_types import ResponseAnalysis
 from ..naming.routines import Routines
 from ..python.code_writer import Method
 from ..python.parameters import ParameterWriter
+from .query_methods import QueryMethods
 
 
 @dataclass(eq=False, repr=False)
@@ -28,6 +31,12 @@ class ModuleContext:
     any_key: frozenset[str] = frozenset()  # slots that have none
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
     key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell
+    query_methods: dict[int, QueryMethods] = field(default_factory=dict)  # likewise
+    plans: PlanFileWriter = field(default_factory=PlanFileWriter)
+
+    def queries_of(self, cell: n.Cell) -> QueryMethods:
+        """Return the query methods of a cell."""
+        return self.query_methods.setdefault(id(cell), QueryMethods())
 
     def use(self, name: str) -> str:
         """Record that the module must import this runtime name, and return the name."""

@@ -1,25 +1,27 @@
-"""Lowers the queries of one instance of a routine to calls of `somart.core.std.queries.Query`."""
+"""Lowers queries to calls of `somart.core.std.queries.LazyQuery`, each in a method of its own.
+
+notes.values |> take(n)     →       await self.soma_query_page_notes(n).run_async()
+
+                                    def soma_query_page_notes(self, n):
+                                        return std.slot_query(self.notes, "values").take(n)
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
-from typing import Protocol
+
+from somart.core.model.program_spec import QUERY_FUNCTION
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import TEXT_SEARCH, Effect
-from ...frontend.source import Span
+from ...frontend.catalogue.builtins import TEXT_SEARCH
 from ...plan.columns import Term, inlined_terms
-from ...plan.conditions import Comparison, Condition, Junction, Split
-from ...plan.fixed_plans import fixed_plan
-from ...plan.joins import Join
+from ...plan.fixed_plans import FixedPlan, fixed_plan
 from ...plan.pipelines import Instance, Run, pipelines_of
-from ...plan.policy_filters import PolicyFilter, Reading
 from ...plan.stages import Stage
-from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.code.scopes import Var
 from ...typecheck.model import ANY, Type
 from ...typecheck.rules.orders import (
     AGGREGATES,
@@ -32,35 +34,13 @@ from ...typecheck.rules.orders import (
     sort_keys,
 )
 from ..analysis import type_inference as k
-from ..analysis.effect_analysis import EffectAnalysis
-from ..naming.routines import Routine, Routines
-from ..python.code_writer import CodeWriter
-from ..python.literals import string, tuple_of
-from ..python.py_expr import PyExpr, async_suffix
-
-
-class Lowering(Protocol):
-    """The part of `RoutineLowering` that a query uses."""
-
-    routine: Routine
-    routines: Routines
-    effects: EffectAnalysis
-    out: CodeWriter
-    substitutes: dict[int, PyExpr]
-
-    def expr(self, node: n.Node) -> PyExpr: ...
-    def unplanned(self, node: n.Node) -> PyExpr: ...
-    def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]: ...
-    def kind(self, node: n.Node) -> str: ...
-    def py(self, var: Var) -> str: ...
-    def temp(self, hint: str) -> str: ...
-    def located(self, ex: PyExpr, span: Span) -> PyExpr: ...
-
-    def use(self, name: str) -> str: ...
-    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr: ...
-    def slot_path(self, cell: n.Cell, slot: n.Slot) -> str: ...
-    def inlining(self, body: Body) -> Lowering: ...
-    def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr: ...
+from ..python.code_writer import CodeLine, Method
+from ..python.fragments import Fragment, fragment_of
+from ..python.literals import dict_of, literal, string, tuple_of
+from ..python.py_expr import ATOM, PyExpr, async_suffix
+from ..python.unused_variables import mark_unused
+from .query_conditions import ConditionLowering, Lowering
+from .query_methods import QueryMethod
 
 
 class QueryLowering:
@@ -70,6 +50,10 @@ class QueryLowering:
         self._lowering, self._instance, self._body = lowering, instance, instance.body
         self._code = pipelines_of(lowering.routines.program).code
         self._types = self._code.types
+        self._conditions = ConditionLowering(lowering, instance.body)
+        self._plans = lowering.module.plans
+        self._inputs: set[int] = set()
+        """The ids of the nodes that are being lowered as the input of a stage."""
 
     def __contains__(self, node: object) -> bool:
         instance, run = self._instance, self._instance.runs.get(id(node))
@@ -80,11 +64,6 @@ class QueryLowering:
             return not isinstance(node, n.Name | n.If | n.Match)
         return id(node) in instance.calls
 
-    def has_fixed_plan(self, node: n.Node) -> bool:
-        """Return whether `node` runs a query whose plan is known at compile time."""
-        run = self._instance.runs.get(id(node))
-        return run is not None and fixed_plan(self._code.program, self._instance, run) is not None
-
     def stream(self, loop: n.For) -> Run | None:
         """Return the query from which a loop takes its items page by page, if there is one."""
         run = self._instance.runs.get(id(loop.iterable))
@@ -93,64 +72,147 @@ class QueryLowering:
     def lower(self, node: n.Node) -> PyExpr:
         """Lower a node that is `in` this object."""
         lowering, run = self._lowering, self._instance.runs.get(id(node))
-        value = self._value(node)
+        if id(node) in self._inputs:
+            return self._value(node)
         stage = self._instance.stages.get(id(node))
         if run is None or (stage and stage[1].method == "response"):
-            return value
-        if not (isinstance(node, n.Call) and node.piped):
-            return self._run(node, run, value)
-        result = self._run(node, run, lowering.located(value, node.site))
-        while isinstance(given := node.args[0], n.Call) and given.piped and given in self:
-            node = given
-        return lowering.located(result, node.site)  # the first stage reads the rows
-
-    def _run(self, node: n.Node, run: Run, query: PyExpr) -> PyExpr:
-        lowering, text = self._lowering, self._as_query(node, query)
-        if run.last is not None:
-            text += self._consumer(run.last)
-            if run.last.method == "loop":
-                return PyExpr(text, k.LIST)
+            return self._in_method(node, partial(self._value, node)) if stage else self._value(node)
+        build = partial(self._runnable, run)
+        query = self._in_method(node, build) if stage or run.last else build()
+        if run.last and run.last.method == "loop":
+            return self._at_first_stage(node, PyExpr(query.at(ATOM), k.LIST))
         waits = lowering.effects.query_waits(run)
         kind = k.ANY if self._types.conversion(node) else lowering.kind(node) or k.ANY
-        general = lowering.awaited(f"{text}.run{async_suffix(waits)}()", waits, kind)
-        if (planned := self._planned(run, waits)) is None:
-            return general
-        return PyExpr(f"({planned.text} or [{general.text}])[0]", kind, awaits=waits)
+        result = lowering.awaited(f"{query.at(ATOM)}.run{async_suffix(waits)}()", waits, kind)
+        return self._at_first_stage(node, result)
 
-    def _planned(self, run: Run, waits: bool) -> PyExpr | None:
-        """Return the read that replaces a query, if its plan is known here."""
-        lowering, plan = self._lowering, fixed_plan(self._code.program, self._instance, run)
-        if plan is None or (plan.limit and not self._is_plain(Term(self._body, plan.limit))):
+    def _at_first_stage(self, node: n.Node, result: PyExpr) -> PyExpr:
+        """Locate the errors of running a pipeline at its first stage, which reads the rows."""
+        if not (isinstance(node, n.Call) and node.piped):
+            return result
+        while isinstance(given := node.args[0], n.Call) and given.piped and given in self:
+            node = given
+        return self._lowering.located(result, node.site)
+
+    # --- methods ----------------------------------------------------------------------------------
+
+    def _in_method(self, node: n.Node, build: Callable[[], PyExpr]) -> PyExpr:
+        """Lower the stages that end at `node` to a method, and return its call."""
+        lowering, out = self._lowering, self._lowering.out
+        span = out.span
+        with self._passing_input(node) as inputs:
+            free_temporaries = lowering.host.routine.names.checkpoint()
+            with out.capture() as lines:
+                query = build()
+        body = out.unindented(lines)
+        fragment = fragment_of(body, query.text)
+        if fragment is None or not self._can_move(fragment):
+            for name, text in inputs.items():
+                out.add(f"{name} = {text}")
+            out.lines.extend(lines)
+            return query
+        free_temporaries()
+        body.append(CodeLine(0, f"return {query.text}", span))
+        mark_unused(body, lowering.routine)
+        names = list(dict.fromkeys([*inputs, *fragment.reads]))
+        params = [f"{name}: {lowering.use('Value')}" for name in names]
+        method = Method(self._method_name(node), params, body, fragment.waits)
+        methods = lowering.module.queries_of(lowering.host.routine.cell)
+        called = methods.add(QueryMethod(node.span, node.span.text, method))
+        args = ", ".join(inputs.get(name, name) for name in names)
+        return lowering.awaited(f"self.{called}({args})", fragment.waits)
+
+    @contextmanager
+    def _passing_input(self, node: n.Node) -> Iterator[dict[str, str]]:
+        """Leave a call or a branch that a query continues in the handler. Yield it by its name."""
+        lowering, first = self._lowering, node
+        while id(first) in self._instance.stages and id(first) not in lowering.substitutes:
+            first, _ = self._instance.stages[id(first)]
+        is_named = isinstance(first, n.Name) or id(first) in lowering.substitutes
+        if first is node or is_named or self._code.source(self._body, first):
+            yield {}
+            return
+        value, name = lowering.expr(first), lowering.temp("input")
+        lowering.substitutes[id(first)] = PyExpr(name, constant=True, pure=True)
+        yield {name: value.text}
+        del lowering.substitutes[id(first)]
+
+    def _can_move(self, fragment: Fragment) -> bool:
+        """Return whether code assigns no variable, and reads none that may lack a value."""
+        for routine in (self._lowering.routine, self._lowering.host.routine):
+            for var in routine.scopes.all_variables:
+                name = routine.names.of(var)
+                if name in fragment.binds or (var.origin == "assigned" and name in fragment.reads):
+                    return False
+        return True
+
+    def _method_name(self, node: n.Node) -> str:
+        """Name a query by its routine, and by its variable or else its slot."""
+        lowering, routine = self._lowering, self._lowering.routine
+        pipelines = self._instance.deferred.get(id(node)) or self._instance.runs[id(node)].pipelines
+        subjects = [x.name for x in routine.nodes if type(x) is n.Let and x.value is node]
+        subjects += (rows.source.slot[1].name for rows in pipelines if rows.source)
+        words = [routine.name if routine.handler else self._body.kind]
+        if not words[0].endswith(subjects[0]):
+            words.append(subjects[0])
+        if lowering.is_straight:
+            words.append("straight")
+        return "_".join(re.findall("[A-Za-z0-9]+", " ".join(words)))
+
+    # --- stages -----------------------------------------------------------------------------------
+
+    def _runnable(self, run: Run) -> PyExpr:
+        """Return a query with the stage of its consumer, or as a `DirectQuery`."""
+        if plan := self._direct_plan(run):
+            return self._direct(run.node, plan)
+        node, value = run.node, self._value(run.node)
+        if isinstance(node, n.Call) and node.piped:
+            value = self._lowering.located(value, node.site)
+        text = self._as_query(node, value)
+        if run.last is None:
+            return PyExpr(text)
+        return self._at_first_stage(node, PyExpr(text + self._consumer(run.last)))
+
+    def _direct_plan(self, run: Run) -> FixedPlan | None:
+        """Return the plan of a query whose stages need not even be built, as a rule."""
+        lowering, is_plain = self._lowering, self._conditions.is_plain
+        if (plan := fixed_plan(self._code.program, self._instance, run)) is None:
             return None
-        terms = (term for one in plan.operands for term in inlined_terms(self._code, one))
-        if any(
-            lowering.effects.of(lowering.routines.of(x.body.root), x.node).waits
-            for x in terms
-            if not self._is_plain(x)
-        ):
+        args = (arg for _, stage in run.pipelines[0].stages for arg in stage.args)
+        if not all(isinstance(x, n.Lambda) or is_plain(Term(self._body, x)) for x in args):
             return None
-        operands = tuple_of([self._operand(operand) for operand in plan.operands])
-        args = [
-            lowering.slot_path(*plan.slot),
-            string(plan.part),
-            string(plan.shape),
-            operands,
-        ]
-        if plan.limit:
-            args.append(lowering.expr(plan.limit).text)
-            if plan.is_single:
-                args.append("True")
-        return lowering.awaited(
-            f"{lowering.use('std')}.planned{async_suffix(waits)}({', '.join(args)})", waits
+        terms = (term for operand in plan.operands for term in inlined_terms(self._code, operand))
+        waits = any(
+            lowering.effects.of(lowering.routines.of(term.body.root), term.node).waits
+            for term in terms
+            if not is_plain(term)
         )
+        return None if waits else plan
+
+    def _direct(self, node: n.Node, plan: FixedPlan) -> PyExpr:
+        lowering = self._lowering
+        fallback = lowering.temp(QUERY_FUNCTION.removeprefix("_"))
+        with lowering.out.suite(f"def {fallback}() -> {lowering.use('Value')}:"):
+            lowering.out.add(f"return {self._value(node).text}")
+        slot = lowering.slot_path(*plan.slot)
+        if lowering.routines.shares(*plan.slot):
+            slot += ".local"
+        operands = self._conditions.operands(plan.operands)
+        args = [slot, string(plan.part), self._plans.shape(plan.shape), operands, fallback]
+        if plan.limit:
+            args.append(f"most={lowering.expr(plan.limit).text}")
+        if plan.is_single:
+            args.append("is_single=True")
+        return PyExpr(f"std.DirectQuery({', '.join(args)})")
 
     def _value(self, node: n.Node) -> PyExpr:
         lowering, instance = self._lowering, self._instance
         if source := self._code.source(self._body, node):
             pipeline, *_ = instance.deferred.get(id(node)) or instance.runs[id(node)].pipelines
             args = [lowering.slot_path(*source.slot), string(source.part)]
-            args += map(self._policy_filter, pipeline.policies)
-            return PyExpr(f"{lowering.use('std')}.query({', '.join(args)})")
+            if pipeline.policies:
+                args.append(self._conditions.policies(source.slot, pipeline.policies))
+            return PyExpr(f"{lowering.use('std')}.slot_query({', '.join(args)})")
         if id(node) in instance.calls:
             return lowering.copy_call(
                 instance.calls[id(node)], self._code.call(self._body, node)[1]
@@ -158,13 +220,17 @@ class QueryLowering:
         if id(node) not in instance.stages:
             return lowering.unplanned(node)
         given, stage = instance.stages[id(node)]
+        self._inputs.add(id(given))
         rows, *values = lowering.operands((given, *stage.args))
+        self._inputs.remove(id(given))
         args = [one.text for one in values]
         if stage.keys:
             texts = dict(zip(map(id, stage.args), args, strict=True))
-            args = [self._key(key, texts, columns) for key, columns in stage.keys]
+            keys = [f"{self._key(key, texts)}, {self._columns(x)}" for key, x in stage.keys]
             if stage.choices:
-                args[0] = f"{args[0][:-1]}, {_literal(stage.choices)})"
+                choices = {field: self._columns(x) for field, x in stage.choices.items()}
+                keys[0] += f", choices={dict_of(choices)}"
+            args = [f"std.SortBy({key})" for key in keys]
         if stage.keys or stage.method == "agg":
             args.insert(0, self._order(given, [key.by for key, _ in stage.keys] or stage.args))
         return PyExpr(self._as_query(given, rows) + self._method(stage, args))
@@ -172,7 +238,7 @@ class QueryLowering:
     def _as_query(self, node: n.Node, value: PyExpr) -> str:
         """Return a query for a value that, on another path, may be an ordinary List."""
         is_query = id(node) in self._instance.stages or self._code.source(self._body, node)
-        return value.text if is_query else f"{self._lowering.use('std')}.query({value.text})"
+        return value.text if is_query else f"{self._lowering.use('std')}.as_query({value.text})"
 
     def _consumer(self, stage: Stage) -> str:
         if not stage.args:
@@ -180,132 +246,40 @@ class QueryLowering:
         lowering, (condition,) = self._lowering, stage.args
         row = lowering.routine.scopes.variables[id(stage.node)]
         term = Term(self._body, condition)
-        params = [lowering.py(row), *self._captures(term, row)]
-        test = self._function(params, lambda: lowering.expr(condition))
+        params = [lowering.py(row), *self._conditions.captures(term, row)]
+        test = self._conditions.function(params, lambda: lowering.expr(condition))
         batched = ", batched=True" if lowering.effects.of(lowering.routine, condition).waits else ""
         return self._method(
             stage, [f"{lowering.use('Lambda')}({string(row.name)}, {test}{batched})"]
         )
 
     def _method(self, stage: Stage, args: list[str]) -> str:
+        conditions = self._conditions
+        if stage.condition is not None and not stage.keys and "column" not in stage.options:
+            args.append(f"condition={conditions.condition(stage.condition)}")
+        text = f".{stage.method}({', '.join([*args, *self._keywords(stage.options)])})"
         if stage.joins:
-            parts = self._condition(stage.condition), *map(self._join, stage.joins)
-            args.append(f"condition={self._lowering.use('std')}.joined({', '.join(parts)})")
-        elif stage.condition is not None and not stage.keys and "column" not in stage.options:
-            args.append(f"condition={self._condition(stage.condition)}")
-        args += [f"{name}={_literal(value)}" for name, value in stage.options.items() if value]
-        text = f".{stage.method}({', '.join(args)})"
+            text += f".joining({', '.join(map(conditions.join, stage.joins))})"
         if stage.substrings is not None:
-            text += f".requiring({self._condition(stage.substrings)})"
+            text += f".requiring({conditions.condition(stage.substrings)})"
         if stage.before_maps:
             text += ".before_maps()"
-        return f"{text}.in_store{_literal(stage.stored)}" if stage.stored else text
+        if stage.stored:
+            packed = PyExpr(self._plans.column(stage.stored.packed))
+            fields = stage.stored._asdict() | {"packed": packed}
+            listed = ", ".join(f"{name}={literal(value)}" for name, value in fields.items())
+            text += f".in_store(std.StoredFold({listed}))"
+        return text
 
-    # --- conditions -------------------------------------------------------------------------------
+    def _keywords(self, options: Mapping[str, object]) -> Iterator[str]:
+        for name, value in options.items():
+            if value and isinstance(value, tuple):
+                yield f"{name}={self._columns(value)}"
+            elif value:
+                yield f"{name}={self._plans.column(value) if isinstance(value, str) else value}"
 
-    def _policy_filter(self, planned: PolicyFilter) -> str:
-        """Return a `somart.core.queries.policies.PolicyFilter`."""
-        body, out = planned.policy.body, self._lowering.out
-        lowering, awaits, span = self._lowering.inlining(body), out.awaits, out.span
-        params = list(map(lowering.py, lowering.routine.scopes.function.variables[:3]))
-
-        def lowered(reading: Reading) -> PyExpr:
-            text = QueryLowering(lowering, Instance(body))._condition(reading.condition)
-            out.awaits, out.span = awaits, span  # only its operands wait
-            return PyExpr(f'("exact", {text})' if reading.is_exact else text)
-
-        *readings, general = planned.readings
-        parts = [self._function(params[:1], partial(lowered, general))]
-        for reading in readings:
-            function = self._function(params, partial(lowered, reading))
-            parts.append(f"({_literal(reading.columns)}, {function})")
-        return f"({planned.policy.is_public}, {', '.join(parts)})"
-
-    def _join(self, join: Join) -> str:
-        """Return the fields of a `somart.core.queries.joins.Join`."""
-        slot, condition = self._lowering.slot_path(*join.source.slot), self._condition(
-            join.condition
-        )
-        marks = f", {join.is_exact}, {join.intersects}" if join.is_exact or join.intersects else ""
-        return f"({string(join.column)}, {slot}, {join.position}, {condition}{marks})"
-
-    def _condition(self, condition: Condition) -> str:
-        if isinstance(condition, Comparison):
-            parts = [*map(string, condition[:2]), self._operand(condition.operand)]
-        elif isinstance(condition, Junction):
-            parts = [string(condition.op), *map(self._condition, condition.parts)]
-        elif isinstance(condition, Split):
-            parts = ['"if"', self._operand(condition.test), *map(self._condition, condition[1:])]
-        else:
-            return str(condition)
-        return f"({', '.join(parts)})"
-
-    def _operand(self, term: Term) -> str:
-        """Lower an operand. One that may fail or wait becomes a function."""
-        parts = list(inlined_terms(self._code, term))
-        if all(map(self._is_plain, parts)):
-            return self._term(term).text
-        function = self._function(self._captures(term), lambda: self._term(term))
-        if any(self._code.effects_in(one.body, one.node) & Effect.CLOCK for one in parts):
-            return f"{self._lowering.use('std')}.unrecorded({function})"
-        return function
-
-    def _is_plain(self, term: Term) -> bool:
-        node = term.node
-        if isinstance(node, n.Binary) and node.op in ("==", "!=") and node.right == n.Unit():
-            node = node.left
-        if self._types.conversion(node) is not None:
-            return False
-        if not isinstance(node, n.Name):
-            return isinstance(node, n.Int | n.Bool | n.Unit) or literal_string(node) is not None
-        var = self._code.resolution.scopes(term.body).var(node)
-        return node.name in self._code.program.variants if var is None else var.origin != "assigned"
-
-    def _names(self, term: Term) -> Iterator[tuple[n.Node, Var]]:
-        scopes = self._code.resolution.scopes(term.body)
-        return ((node, var) for node in walk(term.node) if (var := scopes.var(node)))
-
-    def _term(self, term: Term) -> PyExpr:
-        lowering = self._lowering
-        if term.body.root is not self._body.root:
-            lowering = lowering.inlining(term.body)
-        inlined = {
-            id(node): self._term(inner)
-            for node, var in self._names(term)
-            if isinstance(inner := term.bound.get(var), Term)
-        }
-        lowering.substitutes.update(inlined)
-        found = lowering.expr(term.node)
-        for key in inlined:
-            del lowering.substitutes[key]
-        return found
-
-    def _captures(self, term: Term, row: Var | None = None) -> list[str]:
-        """Return default arguments for the variables that may change before a query is run."""
-        found = {}
-        for one in inlined_terms(self._code, term):
-            inner = {var for node, var in self._names(one) if not isinstance(node, n.Name | n.Call)}
-            for _, var in self._names(one):
-                if (var.writes > 1 or var.loops) and var not in {row, *inner, *one.bound}:
-                    found[var] = "{0}={0}".format(self._lowering.py(var))
-        return list(found.values())
-
-    def _function(self, params: list[str], lower: Callable[[], PyExpr]) -> str:
-        lowering, out = self._lowering, self._lowering.out
-        awaits = out.awaits
-        with out.capture() as lines:
-            value = lower()
-        waits = out.awaits > awaits
-        if not (lines or waits or any("=" in one for one in params)):
-            head = f"lambda {', '.join(params)}" if params else "lambda"
-            return f"{head}: {value.text}"
-        name, kind = lowering.temp("operand"), lowering.use("Value")
-        typed = (x.replace("=", f": {kind} = ") if "=" in x else f"{x}: {kind}" for x in params)
-        keyword = "async def" if waits else "def"
-        with out.suite(f"{keyword} {name}({', '.join(typed)}) -> {kind}:"):
-            out.replay(lines)
-            out.add(f"return {value.text}")
-        return name
+    def _columns(self, columns: Sequence[str]) -> str:
+        return tuple_of(list(map(self._plans.column, columns)))
 
     # --- orders -----------------------------------------------------------------------------------
 
@@ -331,7 +305,7 @@ class QueryLowering:
         function, listed = "extreme_by", [texts[0], string(name)]
         if name == "sort_by":
             by_node = dict(zip(map(id, args[1:]), texts, strict=True))
-            function, listed = "sort_by_keys", [self._key(key, by_node) for key in keys]
+            function, listed = "sort_by_keys", [f"({self._key(key, by_node)})" for key in keys]
         text = f"std.{function}{async_suffix(waits)}({rows}, {order}, {', '.join(listed)})"
         return lowering.awaited(text, waits, kind)
 
@@ -355,10 +329,10 @@ class QueryLowering:
         order = self.order_of(enums_in(self._types.declarations, self._types.of(args[0]).element))
         return PyExpr(f"std.sort_by_keys({rows}, {order}, (lambda x: x, {direction}))", kind)
 
-    def _key(self, key: SortKey, texts: dict[int, str], columns: Sequence[str] = ()) -> str:
+    def _key(self, key: SortKey, texts: dict[int, str]) -> str:
         direction = key.direction and literal_string(key.direction)
         word = texts.get(id(key.direction)) or string(direction or "asc")
-        return f"({', '.join([texts[id(key.by)], word, *map(string, columns)])})"
+        return f"{texts[id(key.by)]}, {word}"
 
     def _fields(self, rows: n.Expr, keys: Sequence[n.Expr]) -> dict[str, Type]:
         return named_fields(self._types.declarations, rows, keys, self._types.of)
@@ -377,13 +351,5 @@ class QueryLowering:
     def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:
         """Return a `somart.core.queries.sorting.Order`."""
         variants = {name: tuple(self._code.program.sums[name]) for name in enums}
-        args = [_literal(fields or {}), *([_literal(variants)] if variants else [])]
+        args = [literal(fields or {}), *([literal(variants)] if variants else [])]
         return f"{self._lowering.use('std')}.Order({', '.join(args)})"
-
-
-def _literal(value: object) -> str:
-    if isinstance(value, dict):
-        return "{" + ", ".join(f"{string(a)}: {_literal(b)}" for a, b in value.items()) + "}"
-    if isinstance(value, tuple):
-        return tuple_of([_literal(item) for item in value])
-    return string(value) if isinstance(value, str) else str(value)

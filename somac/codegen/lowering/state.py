@@ -43,6 +43,8 @@ from .typed_values import SCALARS, as_result
 class Lowering(ABC):
     """What the functions of this package lower into. `RoutineLowering` selects them for a node."""
 
+    is_straight = False
+
     def __init__(
         self,
         module: ModuleContext,

@@ -27,10 +27,9 @@ from ..naming.routines import Routine
 from ..python.code_writer import CodeWriter
 from ..python.py_expr import PyExpr
 from .context import ModuleContext
+from .query_methods import SNAPSHOT
 from .rehearsals import RehearsedLoop
 from .routine import RoutineLowering
-
-SNAPSHOT = "soma_rows"
 
 
 class _WithoutWaits(EffectAnalysis):
@@ -60,6 +59,8 @@ class _WithoutWaits(EffectAnalysis):
 
 class StraightLineLowering(RoutineLowering):
     """Lowers one of `StraightLineCode.instances`."""
+
+    is_straight = True
 
     def __init__(
         self, module: ModuleContext, routine: Routine, out: CodeWriter, copy: Instance | None = None

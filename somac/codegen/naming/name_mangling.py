@@ -48,6 +48,7 @@ RUNTIME_NAMES = frozenset(
         "SlotRows",
         "SomaError",
         "SourceMap",
+        "StorageFacts",
         "TransitionSpec",
         "Value",
         "Variant",
@@ -83,6 +84,7 @@ RUNTIME_NAMES = frozenset(
         "unsupported",
         "wrong_arity",
         "PROGRAM",
+        "_PLANS",
         "json",
         "os",
         "types",
@@ -139,12 +141,18 @@ CELL_ATTRIBUTES = frozenset(
 PACKAGE_NAMES = frozenset({"asgi", "client", "open_app", "program", "somart", "testing", "types"})
 
 _PYTHON = frozenset(dir(builtins)) | frozenset(keyword.kwlist) | frozenset(keyword.softkwlist)
+_LOCALS = frozenset({"_", "soma_items", "soma_keys", "soma_rows"})
 _LOOK_ALIKES = frozenset({"l", "I", "O"})  # pycodestyle E741
 # Annotations in a class body use these, so attributes must not shadow them.
 _ANNOTATIONS = frozenset({"bool", "dict", "float", "int", "list", "str", "tuple"})
 _OUR_METHODS = re.compile(
     r"_\w+_(native|checked|\d+)|_each_\w{16}"
 )  # generated methods; see cell_classes.py
+
+
+def is_global(name: str) -> bool:
+    """Return whether a Python name means the same in all methods of a generated class."""
+    return (name in _PYTHON or name in RUNTIME_NAMES) and name not in _LOCALS
 
 
 def python_name(name: str) -> str:

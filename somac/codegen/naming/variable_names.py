@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ...resolve.code.scopes import FunctionScope, Scopes, Var
 from .name_mangling import NameAllocator, python_name
 
@@ -20,6 +22,16 @@ class VariableNames:
     def of(self, var: Var) -> str:
         """Return the Python name of a variable."""
         return self._names[var]
+
+    def checkpoint(self) -> Callable[[], None]:
+        """Return a function that frees the names which are allocated from now on."""
+        before = {namer: namer.taken.copy() for namer in self.namers.values()}
+
+        def restore() -> None:
+            for namer, taken in before.items():
+                namer.taken = taken
+
+        return restore
 
     def _add(self, function: FunctionScope, scopes: Scopes) -> None:
         captured = [self._names[var] for var in function.captures]

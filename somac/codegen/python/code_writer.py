@@ -62,6 +62,10 @@ class CodeWriter:
         finally:
             self.lines = outer
 
+    def unindented(self, lines: list[CodeLine]) -> list[CodeLine]:
+        """Return lines that were captured at the current depth, as the body of a method."""
+        return [line._replace(depth=line.depth - self.depth) for line in lines]
+
     def replay(self, lines: list[CodeLine]) -> None:
         """Append captured lines, indented by one more level."""
         self.lines.extend(line._replace(depth=line.depth + 1) for line in lines)

@@ -13,7 +13,7 @@ _LONG_INTEGER = 10**4000
 
 def string(text: str) -> str:
     """Return a single-line Python string literal for `text`."""
-    body = _escaped_text(text)
+    body = escaped_text(text)
     if '"' in text and "'" not in text:
         return f"'{body}'"
     return '"' + body.replace('"', '\\"') + '"'
@@ -21,11 +21,12 @@ def string(text: str) -> str:
 
 def format_text(text: str) -> str:
     """Escape `text` for use inside a double-quoted f-string."""
-    body = _escaped_text(text).replace('"', '\\"')
+    body = escaped_text(text).replace('"', '\\"')
     return body.replace("{", "{{").replace("}", "}}")
 
 
-def _escaped_text(text: str) -> str:
+def escaped_text(text: str) -> str:
+    """Escape backslashes and unprintable characters, but no quotes."""
     return text.replace("\\", "\\\\") if text.isprintable() else "".join(map(_escaped, text))
 
 

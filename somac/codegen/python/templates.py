@@ -6,13 +6,14 @@ import json
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
+from textwrap import dedent
 from typing import Any, Protocol
 
 import jinja2
 
 from ...frontend.source import Span
 from .code_writer import INDENT, CodeLine
-from .literals import dict_of, literal, string, tuple_of
+from .literals import dict_of, escaped_text, literal, string, tuple_of
 
 LineTable = tuple[tuple[int, Span], ...]
 """Pairs of a generated line's number (from 1) and its span, for the lines that have one."""
@@ -85,6 +86,7 @@ def _environment() -> jinja2.Environment:
         literal=literal,
         location=_location,
         origin=_origin,
+        source_text=source_text,
         statements=_statements,
         string=string,
         suffixed=lambda text, ending: f"{text}{ending}",
@@ -116,6 +118,14 @@ def systemd_text(text: str) -> str:
 def docstring_text(text: str) -> str:
     """Blank out what could end or escape a docstring: quotes, backslashes and controls."""
     return "".join(c if c.isprintable() and c not in '"\\' else " " for c in text)
+
+
+def source_text(source: str) -> str:
+    """Escape Soma source for the start of a method's docstring, with its lines indented."""
+    first, _, rest = source.replace("\r\n", "\n").strip().partition("\n")
+    lines = [first, *dedent(rest).split("\n")] if rest else [first]
+    escaped = (escaped_text(line.rstrip()).replace('"""', r"\"\"\"") for line in lines)
+    return f"\n{INDENT * _METHOD_BODY_DEPTH}".join(escaped)
 
 
 def one_line(text: str) -> str:

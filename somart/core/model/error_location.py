@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from types import CodeType, FrameType, TracebackType
 from typing import NamedTuple
 
-from .program_spec import SourceMap
+from .program_spec import QUERY_FUNCTION, QUERY_METHOD, SourceMap
 
 SHOWN_CALLERS = 20
 _EXAMINED_FRAMES = 500
@@ -46,6 +46,10 @@ def call_stack(error: BaseException, source_map: SourceMap) -> list[tuple[Locati
     chain: list[tuple[Location, CodeType]] = []
     for entry in frames:
         at = _location(source_map.find_instruction(entry), source_map)
+        if at and chain and chain[-1][1].co_name.startswith((QUERY_METHOD, QUERY_FUNCTION)):
+            # In the source, a query is part of its handler and not a call.
+            chain[-1] = chain[-1][0], entry.tb_frame.f_code
+            continue
         if at is None or (chain and _handler_at(at)):  # a wrapper of the same handler
             continue
         if chain and _UNDO.match(at.text, at.column - 1):  # the run has only passed this block

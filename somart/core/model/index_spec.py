@@ -57,7 +57,7 @@ class Column(NamedTuple):
 
     def __str__(self) -> str:
         direction = " desc" if self.descending else ""
-        return f"{''.join(map(_step_text, self.steps))}:{self.type}{direction}"
+        return f"{''.join(map(step_text, self.steps))}:{self.type}{direction}"
 
     def has(self, step: str) -> bool:
         return any(one[0] == step for one in self.steps)
@@ -77,7 +77,8 @@ class IndexSpec(NamedTuple):
         return "; ".join(", ".join(map(str, part)) for part in self if part)
 
 
-def _step_text(step: Step) -> str:
+def step_text(step: Step) -> str:
+    """Return a step as it is written in a column."""
     name, *args = step
     if name in (FIELD, OPTIONAL_FIELD) and len(args) == 1 and re.fullmatch(r"\w+", args[0], re.A):
         return f"{name.removeprefix(FIELD)}.{args[0]}"

@@ -1,4 +1,4 @@
-"""The shape of a query: its steps and conditions, without their values (design/storage.md).
+"""The conditions and steps of a query, from the planner to the stores (design/storage.md).
 
 Columns are written as in `index_spec.py`, such as `.created:Int desc`. The compiler and the runtime
 describe a pipeline in these terms, the one to plan it and the other to find that plan.
@@ -7,9 +7,12 @@ describe a pipeline in these terms, the one to plan it and the other to find tha
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from functools import reduce
+from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 T = TypeVar("T")
+Operand = TypeVar("Operand")
+"""An expression in the compiler. At run time a value, its position in a list, or its SQL."""
 Columns = tuple[str, ...]
 
 KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
@@ -18,30 +21,97 @@ DESCENDING = " desc"
 SEARCH_WORDS = "search_words"
 """The function in the expression of a column that has the words of some fields."""
 
-EQUAL, IN, UNEQUAL, PREFIX, PRESENT = "==", "in", "!=", "starts_with", "present"
-RESIDUAL = ""
+Operator = Literal[
+    "==",
+    "!=",
+    "<",
+    "<=",
+    ">",
+    ">=",
+    "in",
+    "starts_with",
+    "present",
+    "absent",
+    "all ==",
+    "all starts_with",
+    "has substring",
+    "",
+]
+EQUAL: Final = "=="
+UNEQUAL: Final = "!="
+IN: Final = "in"
+PREFIX: Final = "starts_with"
+PRESENT: Final = "present"
+RESIDUAL: Final = ""
 """The operator of a test that selects no range."""
-ABSENT = "absent"
+ABSENT: Final = "absent"
 """`== ()` as a bound, so that it uses the same index as the other bounds of its column."""
-ALL_EQUAL, ALL_PREFIXES = "all ==", "all starts_with"
+ALL_EQUAL: Final = "all =="
+ALL_PREFIXES: Final = "all starts_with"
 """Each value in a List is, or begins, an item. The store intersects their ranges with another."""
-SEARCH_OPERATORS = PREFIX, ALL_EQUAL, ALL_PREFIXES
+SEARCH_OPERATORS: tuple[Operator, ...] = PREFIX, ALL_EQUAL, ALL_PREFIXES
 """The comparisons that a `text_search` makes with the column of its words."""
-SUBSTRING = "has substring"
+SUBSTRING: Final = "has substring"
 """Part of a String. It selects no range, but a database can skip the rows that lack it."""
-UNIT_TESTS = {PRESENT: UNEQUAL, ABSENT: EQUAL}
-BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT, ABSENT)
+UNIT_TESTS: dict[Operator, Operator] = {PRESENT: UNEQUAL, ABSENT: EQUAL}
+BOUNDS: tuple[Operator, ...] = ("<", "<=", ">", ">=", PREFIX, PRESENT, ABSENT)
 
-Comparison = tuple[str, str, Any]
-"""A column, an operator and an operand."""
-Clauses = list[tuple[Comparison, ...]]
+Connective = Literal["&&", "||"]
+
+
+class Criterion(NamedTuple):
+    """A comparison without its operand, which is all that a plan depends on."""
+
+    column: str
+    op: Operator
+
+
+class Comparison(NamedTuple, Generic[Operand]):
+    """A comparison of a column with an operand that is the same for all rows."""
+
+    column: str
+    op: Operator
+    operand: Operand
+
+    @property
+    def criterion(self) -> Criterion:
+        return Criterion(self.column, self.op)
+
+
+class Junction(NamedTuple, Generic[Operand]):
+    """All (`&&`) or any (`||`) of several conditions."""
+
+    op: Connective
+    parts: tuple[Condition[Operand], ...]
+
+
+class Split(NamedTuple, Generic[Operand]):
+    """One of two conditions, as a `test` that is the same for all rows decides."""
+
+    test: Operand
+    then: Condition[Operand]
+    otherwise: Condition[Operand]
+
+    @property
+    def branches(self) -> tuple[Condition[Operand], Condition[Operand]]:
+        return self.then, self.otherwise
+
+
+Condition: TypeAlias = Comparison[Operand] | Junction[Operand] | Split[Operand] | bool | None
+"""What a filter requires of a row. None is unknown, as in SQL: only the filter's lambda decides."""
+
+Clause = tuple[Comparison[Any], ...]
+"""Comparisons that must all hold."""
+Criteria = tuple[Criterion, ...]
+"""A clause without its operands."""
+Clauses = list[Clause]
 """A condition in disjunctive normal form: all comparisons of some clause hold."""
-Template = tuple[tuple[Comparison, ...], ...]
+Template = tuple[tuple[Comparison[int], ...], ...]
 """Clauses that have, in place of each operand, its position in a list."""
 UNIT = 0
 """The position of `()`, with which every list of operands begins."""
 
-OPAQUE: Comparison = ("", RESIDUAL, None)
+OPAQUE: Comparison[Any] = Comparison("", RESIDUAL, None)
 """Stands for a part of a condition that only the program's own lambda can evaluate."""
 ALWAYS: Clauses = [()]
 NEVER: Clauses = []
@@ -50,10 +120,13 @@ UNKNOWN: Clauses = [(OPAQUE,)]
 _MOST_CLAUSES = 64  # the normal form can grow exponentially
 
 
-def template_of(clauses: Iterable[Iterable[Comparison]]) -> tuple[Template, list[Any]]:
+def template_of(clauses: Iterable[Iterable[Comparison[Any]]]) -> tuple[Template, list[Any]]:
     """Split clauses into a template and its operands."""
     operands: list[Any] = [None]
-    numbered = [[(x, op, placed(value, operands)) for x, op, value in one] for one in clauses]
+    numbered = [
+        [Comparison(x.column, x.op, placed(x.operand, operands)) for x in clause]
+        for clause in clauses
+    ]
     return tuple(map(tuple, numbered)), operands
 
 
@@ -65,9 +138,9 @@ def placed(value: Any, operands: list[Any]) -> int:
     return len(operands) - 1
 
 
-def bound(clause: Iterable[Comparison], operands: Sequence[Any]) -> tuple[Comparison, ...]:
+def bound(clause: Iterable[Comparison[Any]], operands: Sequence[Any]) -> Clause:
     """Return a clause of a template with its operands."""
-    return tuple([(column, op, operands[at or UNIT]) for column, op, at in clause])
+    return tuple([Comparison(x.column, x.op, operands[x.operand or UNIT]) for x in clause])
 
 
 def both(left: Clauses, right: Clauses) -> Clauses:
@@ -82,11 +155,16 @@ def either(left: Clauses, right: Clauses) -> Clauses:
     found = left + right
     if () in found:
         return ALWAYS
-    is_open = any(all(op in (RESIDUAL, UNEQUAL) for _, op, _ in clause) for clause in found)
+    is_open = any(all(x.op in (RESIDUAL, UNEQUAL) for x in clause) for clause in found)
     return UNKNOWN if is_open and len(found) > 1 else found
 
 
-def equalities(clauses: Sequence[tuple[Comparison, ...]]) -> dict[str, Any]:
+def combined(op: Connective, parts: Iterable[Clauses]) -> Clauses:
+    """Return the clauses of a junction, given those of its parts."""
+    return reduce(both, parts, ALWAYS) if op == "&&" else reduce(either, parts, NEVER)
+
+
+def equalities(clauses: Sequence[Clause]) -> dict[str, Any]:
     """Return the operand of each `==` that all clauses share, by its column."""
     shared = (x for x in clauses[0] if all(x in other for other in clauses[1:])) if clauses else ()
     return {column: operand for column, op, operand in reversed([*shared]) if op == EQUAL}
@@ -132,9 +210,7 @@ def _is_comparable(operand: Any) -> bool:
     return all(value is None or type(value) in (str, int, bool) for value in values)
 
 
-def _further(
-    own: tuple[Comparison, ...], other: tuple[Comparison, ...]
-) -> tuple[Comparison, ...] | None:
+def _further(own: Clause, other: Clause) -> Clause | None:
     """Return the comparisons that `other` adds to `own`, or None if they contradict each other."""
     fixed = {column: value for column, op, value in own if op == EQUAL and not has_items(column)}
     added = []
@@ -151,6 +227,24 @@ def _further(
     return tuple(added)
 
 
+StepName = Literal[
+    "filter",
+    "sort",
+    "reverse",
+    "map",
+    "flatten",
+    "drop",
+    "take",
+    "whole",
+    "count",
+    "exists",
+    "distinct",
+    "tally",
+    "fold",
+    "search",
+]
+
+
 class Step(NamedTuple):
     """One operation of a pipeline.
 
@@ -164,11 +258,23 @@ class Step(NamedTuple):
     items does not affect the result. The store can evaluate a fold that has a `packed` column.
     """
 
-    name: str
+    name: StepName
     columns: Columns = ()
     untyped: bool = False
     any_order: bool = False
     packed: str = ""
+
+
+class Shape(NamedTuple):
+    """A query without its operands. It identifies a plan among those of a slot."""
+
+    steps: tuple[Step, ...]
+    clauses: tuple[Criteria, ...]
+
+    def normalized(self) -> Shape:
+        """Return the shape with `Step("map")` for a map to the column "", which has that plan."""
+        steps = (step if any(step.columns) else step._replace(columns=()) for step in self.steps)
+        return Shape(tuple(steps), self.clauses)
 
 
 def head_length(steps: Sequence[Step]) -> int:
@@ -190,15 +296,18 @@ def countable(clauses: Clauses, steps: Sequence[Step], unit: Any = None) -> Clau
         return clauses
     if any(step.name != "map" for step in steps[head_length(steps) : -1]):
         return clauses
-    equal = tuple(one for one in clauses[0] if one[1] in (EQUAL, IN))
-    match [one for one in clauses[0] if one[1] not in (EQUAL, IN)]:
-        case [(column, "!=", value)] if value is not unit and not is_untyped(column):
-            others = ("<", value), (">", value), (ABSENT, unit)
-            return [(*equal, (column, *one)) for one in others]
+    equal = tuple(x for x in clauses[0] if x.op in (EQUAL, IN))
+    match [x for x in clauses[0] if x.op not in (EQUAL, IN)]:
+        case [Comparison(column, "!=", value)] if value is not unit and not is_untyped(column):
+            return [
+                (*equal, Comparison(column, "<", value)),
+                (*equal, Comparison(column, ">", value)),
+                (*equal, Comparison(column, ABSENT, unit)),
+            ]
     return clauses
 
 
-def with_step(steps: tuple[T, ...], new: T, name: Callable[[T], str]) -> tuple[T, ...]:
+def with_step(steps: tuple[T, ...], new: T, name: Callable[[T], StepName]) -> tuple[T, ...]:
     """Append a step. A reversal moves before the maps at the end, so that an index can do it."""
     at = len(steps)
     while at and name(new) == "reverse" and name(steps[at - 1]) == "map":

@@ -14,7 +14,7 @@ from . import query as q
 from .index_spec import FIELD, OPTIONAL_FIELD, parse_index
 from .query_plan import Plan, Route
 
-EXISTS = q.KEY, q.PRESENT
+EXISTS = q.Criterion(q.KEY, q.PRESENT)
 """The column and operator of the test that the other slot has the row."""
 PARTNER_STEPS = q.Step("filter"), q.Step("exists")
 """The steps of the query for the partners, which may come in any order."""
@@ -24,22 +24,22 @@ JOIN_ROWS_PER_KEY = 8
 
 
 def partner_clauses(
-    clauses: q.Clauses, needs_row: Callable[[q.Comparison], bool]
+    clauses: q.Clauses, needs_row: Callable[[q.Comparison[Any]], bool]
 ) -> q.Clauses | None:
     """Return the clauses that select the partners, or None if a row without one may pass."""
     known = [[x for x in clause if x != q.OPAQUE] for clause in clauses]
     if not known or not all(any(map(needs_row, clause)) for clause in known):
         return None
-    return [tuple(x for x in clause if x[:2] != EXISTS) for clause in known]
+    return [tuple(x for x in clause if x.criterion != EXISTS) for clause in known]
 
 
-def rejects_missing(comparison: q.Comparison) -> bool:
+def rejects_missing(comparison: q.Comparison[Any]) -> bool:
     """Return whether a comparison is false for a missing row, whose fields are `()`.
 
     The compiler passes `...` for an operand that it does not know.
     """
     column, op, operand = comparison
-    if (column, op) == EXISTS:
+    if comparison.criterion == EXISTS:
         return True
     if not (values := _values_if_missing(column)):
         return False

@@ -6,9 +6,9 @@ The compiler calls it to derive indexes and cost verdicts, and puts its choices 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from .query import (
     ALL_EQUAL,
@@ -25,7 +25,11 @@ from .query import (
     UNEQUAL,
     Clauses,
     Columns,
+    Criteria,
+    Criterion,
+    Shape,
     Step,
+    StepName,
     has_items,
     head_length,
     is_searched,
@@ -36,8 +40,7 @@ from .query import (
 )
 from .row_expression import GROUP_KEY, column_tree, packed_column
 
-Clause = tuple[tuple[str, str], ...]
-"""The columns and operators of comparisons that must all hold."""
+Goal = Literal["count", "exists", "page", "fold", "rows"]
 Positions = tuple[int, ...]
 
 
@@ -142,9 +145,13 @@ class AccessPaths(NamedTuple):
     fold: Fold | None = None
 
 
-def shape_of(clauses: Clauses) -> tuple[Clause, ...]:
+PackagedPaths = Mapping[Shape, Callable[[], AccessPaths]]
+"""The compiler's choice for each normalized shape of a slot's queries, yet to be decoded."""
+
+
+def shape_of(clauses: Clauses) -> tuple[Criteria, ...]:
     """Return clauses without their operands."""
-    return tuple([tuple([one[:2] for one in clause]) for clause in clauses])
+    return tuple([tuple([x.criterion for x in clause]) for clause in clauses])
 
 
 class Plan:
@@ -162,7 +169,7 @@ class Plan:
         self,
         layout: Layout,
         steps: Sequence[Step],
-        clauses: tuple[Clause, ...],
+        clauses: tuple[Criteria, ...],
         paths: AccessPaths | None = None,
     ) -> None:
         self.layout, self.clauses = layout, clauses
@@ -245,7 +252,7 @@ class Plan:
             return None
         return Route(found, order, exact=all(one.exact for one in found))
 
-    def _best(self, clause: Clause, order: Columns | None) -> Access | None:
+    def _best(self, clause: Criteria, order: Columns | None) -> Access | None:
         indexes = () if self._is_pinned(clause) else sorted(self.layout.indexes)
         options = [
             _table_access(self.layout.key, clause, order),
@@ -254,15 +261,19 @@ class Plan:
 
         def rank(one: Access) -> tuple[object, ...]:
             can_count = self.goal == "count" and one.index is not None
-            few_values = sum(clause[at][0].endswith((":Bool", ":Variant")) for at in one.equal)
+            few_values = sum(clause[at].column.endswith((":Bool", ":Variant")) for at in one.equal)
             size = sum(map(len, one.index or ()))
             return one.merit, not one.hides_errors, can_count, -few_values, -size
 
         return max(filter(None, options), key=rank, default=None)
 
-    def _is_pinned(self, clause: Clause) -> bool:
+    def _is_pinned(self, clause: Criteria) -> bool:
         """Return whether a clause selects keys on one shard. An index would involve them all."""
-        return self.layout.sharded and (self.layout.key[0], EQUAL) in clause and not self._has_ints
+        return (
+            self.layout.sharded
+            and Criterion(self.layout.key[0], EQUAL) in clause
+            and not self._has_ints
+        )
 
     @property
     def _has_ints(self) -> bool:
@@ -402,7 +413,7 @@ class Plan:
                 if index.columns and new is not None and self._improves(new, old):
                     yield index
 
-    def _wanted_orders(self, clause: Clause) -> Iterator[Columns | None]:
+    def _wanted_orders(self, clause: Criteria) -> Iterator[Columns | None]:
         has_bounds = any(op in BOUNDS for _, op in clause)
         if self.order and self.stops_early:
             yield *self.order, *self.tie
@@ -423,7 +434,7 @@ class Plan:
         return old.hides_errors or (self.goal == "count" and new.exact and old.index is None)
 
 
-def equality_ranges(layout: Layout, clause: Clause) -> Iterator[Positions]:
+def equality_ranges(layout: Layout, clause: Criteria) -> Iterator[Positions]:
     """Yield the equalities of the clause that the table or an index serves, for each that has any.
 
     Unless this yields nothing, the narrowest route of every plan uses one of the longest.
@@ -436,7 +447,7 @@ def equality_ranges(layout: Layout, clause: Clause) -> Iterator[Positions]:
             yield tuple(dict.fromkeys(access.equal))
 
 
-def intersected_column(access: Access, clause: Clause) -> tuple[int, Positions] | None:
+def intersected_column(access: Access, clause: Criteria) -> tuple[int, Positions] | None:
     """Return the number of a column whose ranges the store intersects, and its comparisons.
 
     The first of those selects the range of the access.
@@ -448,7 +459,7 @@ def intersected_column(access: Access, clause: Clause) -> tuple[int, Positions] 
     is_of_links = len(columns) == len(access.equal) + 1 and not any(map(has_items, columns))
     selecting = *access.equal, *access.bounds[:1]
     for number, own in enumerate(selecting):
-        column = clause[own][0]
+        column = clause[own].column
         if has_items(column):
             ops = {EQUAL, PREFIX, ALL_EQUAL, ALL_PREFIXES}
         elif is_of_links and access.bounds and own in access.equal:
@@ -463,9 +474,10 @@ def intersected_column(access: Access, clause: Clause) -> tuple[int, Positions] 
     return None
 
 
-def _goal(names: Sequence[str]) -> str:
-    if names and names[-1] in ("count", "exists") and set(names[:-1]) <= {"map"}:
-        return names[-1]
+def _goal(names: Sequence[StepName]) -> Goal:
+    match names:
+        case [*earlier, "count" | "exists" as last] if set(earlier) <= {"map"}:
+            return last
     for name in names:
         if name in ("take", "exists", "search"):
             return "page"
@@ -480,25 +492,26 @@ def _is_wider(route: Route, other: Route | None) -> bool:
 
 
 @lru_cache(maxsize=1024)  # A clause is compared with each index, in each order.
-def _fixed(clause: Clause) -> Mapping[str, int]:
+def _fixed(clause: Criteria) -> Mapping[str, int]:
     """Return the equalities that one index can serve together, in the order of its columns."""
     found: dict[str, int] = {}
-    for at, (column, op) in sorted(enumerate(clause), key=lambda one: one[1][1] == IN):
+    for at in sorted(range(len(clause)), key=lambda at: clause[at].op == IN):
+        column, op = clause[at]
         is_second = any(
             test(column) and any(map(test, found)) for test in (has_items, is_state)
-        ) or (op == IN and any(clause[other][1] == IN for other in found.values()))
+        ) or (op == IN and any(clause[other].op == IN for other in found.values()))
         if op in (EQUAL, IN) and column != TUPLE_KEY and not is_second:
             found.setdefault(column, at)
     return dict(sorted(found.items(), key=lambda one: (not is_state(one[0]), one[0])))
 
 
-def _range(columns: Columns, clause: Clause) -> tuple[Positions, Positions]:
+def _range(columns: Columns, clause: Criteria) -> tuple[Positions, Positions]:
     """Return the comparisons that fix the leading columns, and those that bound the next one."""
     fixed, equal = _fixed(clause), list[int]()
     for column in map(undirected, columns):
         if column not in fixed:
             bounds = [
-                at for at, term in enumerate(clause) if term[0] == column and term[1] in BOUNDS
+                at for at, term in enumerate(clause) if term.column == column and term.op in BOUNDS
             ]
             # Each bound on the items of a List may hold for another item.
             return tuple(equal), tuple(bounds[:1] if has_items(column) else bounds)
@@ -506,14 +519,14 @@ def _range(columns: Columns, clause: Clause) -> tuple[Positions, Positions]:
     return tuple(equal), ()
 
 
-def _cursor_component(key: Columns, clause: Clause) -> Columns:
+def _cursor_component(key: Columns, clause: Criteria) -> Columns:
     """Return the bounded component that orders tuple keys of which a later one is fixed."""
     equal, bounds = _range(key, clause)
-    is_ordered = bounds and all(clause[at][1] == EQUAL for at in equal)
+    is_ordered = bounds and all(clause[at].op == EQUAL for at in equal)
     return (key[len(equal)],) if is_ordered and _fixed(clause).keys() & key[len(equal) :] else ()
 
 
-def _fallible(clause: Clause, used: Positions) -> list[int]:
+def _fallible(clause: Criteria, used: Positions) -> list[int]:
     """Return the other comparisons, of untyped values, that may fail for some row."""
     return [
         at
@@ -523,7 +536,7 @@ def _fallible(clause: Clause, used: Positions) -> list[int]:
     ]
 
 
-def _table_access(key: Columns, clause: Clause, order: Columns | None) -> Access | None:
+def _table_access(key: Columns, clause: Criteria, order: Columns | None) -> Access | None:
     if key == (INT_KEY,) or order not in (None, (), (KEY + DESCENDING,)):
         return None
     if any(column in key and op == ALL_EQUAL for column, op in clause):
@@ -533,7 +546,7 @@ def _table_access(key: Columns, clause: Clause, order: Columns | None) -> Access
     return Access(None, equal, bounds, exact=len(equal + bounds) == len(clause))
 
 
-def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access | None:
+def _index_access(index: Index, clause: Criteria, order: Columns | None) -> Access | None:
     start = len(index.columns) - len(order or ())
     if order is not None and (start < 0 or index.columns[start:] != order):
         return None
@@ -548,28 +561,32 @@ def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access
     rest = _fallible(clause, equal + bounds)
     checked = []
     for column in index.checked:
-        checked.append(next((at for at in rest if clause[at][0] == column), -1))
+        checked.append(next((at for at in rest if clause[at].column == column), -1))
         rest = [at for at in rest if at != checked[-1]]
     exact = len({*equal, *bounds}) == len(clause)
     return Access(index, equal, bounds, tuple(checked), exact, bool(rest), repeats)
 
 
-def _ideal_index(clause: Clause, order: Columns, declared: Sequence[Index]) -> Index:
+def _ideal_index(clause: Criteria, order: Columns, declared: Sequence[Index]) -> Index:
     """Return the index with the clause's equalities, and then `order` or a bounded column."""
     fixed = _fixed(clause)
     leading = list(map(undirected, order[: len(_range(order, clause)[0])]))
-    bounded = [one for one in clause if one[1] in BOUNDS and one[0] not in (*fixed, TUPLE_KEY)]
+    bounded = [x for x in clause if x.op in BOUNDS and x.column not in (*fixed, TUPLE_KEY)]
     # Of `starts < b && ends > a`, the lower bound leaves out the history, which is what grows.
-    bounded.sort(key=lambda term: (not is_searched(term[0]), term[1] == PRESENT, term[1][0] == "<"))
-    if not order and bounded and is_searched(bounded[0][0]):
+    bounded.sort(
+        key=lambda term: (not is_searched(term.column), term.op == PRESENT, term.op in ("<", "<="))
+    )
+    if not order and bounded and is_searched(bounded[0].column):
         # An index has the items of only one List, and a store cannot intersect ranges of states.
         fixed = {x: at for x, at in fixed.items() if not (has_items(x) or is_state(x))}
     elif any(map(has_items, fixed)):
-        bounded = [(column, op) for column, op in bounded if not has_items(column)]
+        bounded = [x for x in bounded if not has_items(x.column)]
     last = order or [column for column, _ in bounded[:1]]
     columns = (*(column for column in fixed if column not in leading), *last)
     if Index(columns) not in declared:
         fitting = (one.columns for one in declared if set(one.columns) <= set(fixed))
         columns = max(fitting, key=len, default=columns)
     equal, bounds = _range(columns, clause)
-    return Index(columns, tuple(sorted(clause[at][0] for at in _fallible(clause, equal + bounds))))
+    return Index(
+        columns, tuple(sorted(clause[at].column for at in _fallible(clause, equal + bounds)))
+    )

@@ -7,9 +7,10 @@ again without it.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable
 from typing import Any, NamedTuple
+
+from .query import Step
 
 CONSTANT, VARIANT, SETTING, ARGUMENT, CALLER = "const", "variant", "setting", "arg", "caller"
 """The leaves. `CALLER` has the fields of a request, or is `()` for the system."""
@@ -22,15 +23,12 @@ ROW, HAS, STATE, SIZE, QUERY = "row", "has", "state", "size", "query"
 """The reads. The detail starts with a cell's path and the name of a slot or a machine. The first
 input is a test without which the read does not happen, and a key may follow.
 
-`QUERY` gives keys. Its detail continues with the part of the slot and the steps, or None for a
-plain scan, and may end in `NARROWED`. Its further inputs are its condition, that of the
-policies, whether those apply, and the number of items that it needs.
+`QUERY` gives keys, and its detail is a `QueryRead`. Its further inputs are its condition, that of
+the policies, whether those apply, and the number of items that it needs.
 """
-NARROWED = "narrowed"
-"""Marks a query that skips many rows of its ranges if it reads them step by step."""
 READS = (ROW, HAS, STATE, SIZE, QUERY)
 COMPARE = "compare"
-"""In a condition: a column and an operator, with the operand as the input."""
+"""In a condition: a `Criterion`, with the operand as the input."""
 
 ITEM = "item"
 """Each item of a query or a List. Whatever depends on it is evaluated for all of them."""
@@ -49,6 +47,19 @@ SEARCH_OPERAND = "search_operand"
 """The call that gives an operand of a `text_search`, from its query and a position."""
 MOST_TERMS, MOST_LOOPS = 1_000, 5
 """The size and the nesting of a plan, beyond which PostgreSQL would take too long to prepare it."""
+
+
+class QueryRead(NamedTuple):
+    """The `steps` of a query over a `part` of a slot, which are None for a plain scan.
+
+    If it `is_narrowed`, it skips many rows of its ranges when it reads them step by step.
+    """
+
+    cell: str
+    slot: str
+    part: str
+    steps: tuple[Step, ...] | None
+    is_narrowed: bool = False
 
 
 class Term(NamedTuple):
@@ -85,17 +96,3 @@ class Terms(list[Term]):
         self.loops.append(loops | {position} if op == ITEM else loops)
         self.append(term)
         return position
-
-    def __str__(self) -> str:
-        rows = [(op, detail, *inputs) for op, detail, inputs in self]
-        return json.dumps(rows, separators=(",", ":"))
-
-
-def parse_terms(text: str) -> Terms:
-    """Return the terms whose `str` is `text`."""
-    rows = map(_frozen, json.loads(text))
-    return Terms(Term(row[0], row[1], row[2:]) for row in rows)
-
-
-def _frozen(value: Any) -> Any:
-    return tuple(map(_frozen, value)) if type(value) is list else value

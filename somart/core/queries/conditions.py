@@ -1,26 +1,35 @@
 """Evaluates the operands and tests in the condition of a filter, as the compiler describes it.
 
-A condition is True, False, None (only the lambda knows), `("&&", a, b, …)`, `("||", a, b, …)`,
-`("if", operand, a, b)` or `(column, operator, operand)`. An operand is the same for all rows. One
-that may fail or wait is a function.
+The nodes are those of `model/query.py`. An operand that may fail or wait is a function.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache, reduce
+from functools import lru_cache
 from types import CoroutineType, FunctionType
-from typing import Any
 
 from ..base import limits
 from ..errors import FAILURES
-from ..model.query import ALWAYS, IN, NEVER, UNKNOWN, Clauses, Template, both, either, placed
+from ..model.query import (
+    ALWAYS,
+    IN,
+    NEVER,
+    UNKNOWN,
+    Clauses,
+    Comparison,
+    Condition,
+    Junction,
+    Operator,
+    Split,
+    Template,
+    combined,
+    placed,
+)
 from ..ops import truthy
 from ..txn.replay_recording import is_recording_active
 from ..values.markup import plain
 from ..values.value_types import Value, Variant
-
-Condition = Any
 
 UNUSABLE: Value = {}
 """An operand that selects no range, so that the lambda sees each row and raises any error."""
@@ -31,47 +40,57 @@ def unrecorded(operand: Callable[[], Value]) -> Value:
     return UNUSABLE if is_recording_active() else operand
 
 
-async def resolved(condition: Condition, operands: list[Value]) -> Condition:
+async def resolved(condition: Condition[Value], operands: list[Value]) -> Condition[int]:
     """Return the branches that a condition takes. Its operands become positions in `operands`."""
-    if type(condition) is not tuple:
-        return condition
-    first = condition[0]
-    if first in ("&&", "||"):
-        return first, *[await resolved(part, operands) for part in condition[1:]]
-    value = condition[1 if first == "if" else 2]
-    if type(value) is FunctionType:
-        try:
-            value = value()
-            value = await value if type(value) is CoroutineType else value
-        except FAILURES:
-            value = UNUSABLE
-    if first == "if":
-        branch = condition[2 if truthy(value) else 3]
-        return None if value is UNUSABLE else await resolved(branch, operands)
-    if (clauses := comparison_clauses(first, condition[1], value)) is UNKNOWN:
-        return None
-    return first, condition[1], placed(clauses[0][0][2], operands)
+    if isinstance(condition, Comparison):
+        value = condition.operand
+        if type(value) is FunctionType:
+            value = await _result_of(value)
+        if not can_compare(condition.op, value):
+            return None
+        return Comparison(condition.column, condition.op, placed(usable(value), operands))
+    if isinstance(condition, Junction):
+        parts = [await resolved(part, operands) for part in condition.parts]
+        return Junction(condition.op, tuple(parts))
+    if isinstance(condition, Split):
+        test = condition.test
+        outcome = await _result_of(test) if type(test) is FunctionType else test
+        if outcome is UNUSABLE:
+            return None
+        return await resolved(condition.then if truthy(outcome) else condition.otherwise, operands)
+    return condition
+
+
+async def _result_of(operand: Callable[[], Value]) -> Value:
+    try:
+        value = operand()
+        return await value if type(value) is CoroutineType else value
+    except FAILURES:
+        return UNUSABLE
 
 
 @lru_cache(limits.QUERY_PLANS)
-def normal_form(*conditions: Condition) -> Template:
+def normal_form(*conditions: Condition[int]) -> Template:
     """Return the clauses for which all of some `resolved` conditions hold."""
-    return tuple(_clauses(("&&", *conditions)))
+    return tuple(_clauses(Junction("&&", conditions)))
 
 
-def _clauses(condition: Condition) -> Clauses:
-    if type(condition) is not tuple:
-        return UNKNOWN if condition is None else ALWAYS if condition else NEVER
-    if condition[0] not in ("&&", "||"):
-        return [(condition,)]
-    combine, neutral = (both, ALWAYS) if condition[0] == "&&" else (either, NEVER)
-    return reduce(combine, map(_clauses, condition[1:]), neutral)
+def _clauses(condition: Condition[int]) -> Clauses:
+    match condition:
+        case Comparison():
+            return [(condition,)]
+        case Junction(op, parts):
+            return combined(op, map(_clauses, parts))
+        case bool():
+            return ALWAYS if condition else NEVER
+    return UNKNOWN
 
 
-def comparison_clauses(column: str, op: str, value: Value) -> Clauses:
-    """Return the clauses of one comparison with a known operand."""
-    if op == IN and type(value) is not list:
-        return UNKNOWN
-    if type(value) is Variant and plain(value) is not value:  # markup equals its String
-        value = UNUSABLE
-    return [((column, op, value),)]
+def can_compare(op: Operator, value: Value) -> bool:
+    """Return whether an operator takes an operand. `contains` in a String is no IN."""
+    return op != IN or type(value) is list
+
+
+def usable(value: Value) -> Value:
+    """Return an operand, or `UNUSABLE` for markup, which equals its String."""
+    return UNUSABLE if type(value) is Variant and plain(value) is not value else value

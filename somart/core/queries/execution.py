@@ -6,14 +6,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
 from itertools import islice
-from typing import Any, NamedTuple
 
 from ..base import limits
 from ..errors import FAILURES
 from ..model.query import (
     ALWAYS,
-    Step,
-    Template,
     bound,
     equalities,
     has_items,
@@ -36,69 +33,28 @@ from ..txn.slots.range_selectors import Operands, Ranges
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value, Variant
-from .aggregates import StoredFold
-from .conditions import Condition, normal_form, resolved
-from .joins import Joined, JoinRace
+from .conditions import normal_form, resolved
+from .joins import Join, JoinRace
 from .policies import PolicyFilter, readable_rows
 from .sorting import Sorter, SortKey, applied
-from .streams import Filtered, Items, Mapped, Paged, Pause, Stream, Window
+from .stages import (
+    DropStage,
+    FilterStage,
+    FinalStage,
+    SortStage,
+    Stage,
+    TakeStage,
+    needed_items,
+    through,
+)
+from .streams import Filtered, Items, Paged, Pause, Stream, Window
 from .substrings import required_substrings
 
 Fold = Callable[[Stream], Awaitable[Value]]
 
 
-class Stage(NamedTuple):
-    """A step with its argument: a lambda, sort keys, a count, or a function of a page.
-
-    A filter without a lambda only proposes rows. That of `find` or `any` `stops` at a match.
-    `substrings` is a second condition of a filter, which has only the substrings that it requires.
-    """
-
-    step: Step
-    argument: Any = None
-    condition: Condition = None
-    stops: bool = False
-    stored: StoredFold | None = None
-    substrings: Condition = None
-
-
-async def through(stream: Stream, stages: Sequence[Stage]) -> Stream:
-    """Return a stream with `stages` applied in memory."""
-    for at, (step, argument, *_) in enumerate(stages):
-        if step.name == "filter" and argument is not None:
-            stream = Filtered(stream, argument)
-        elif step.name in ("map", "flatten"):
-            stream = Mapped(stream, argument)
-        elif step.name == "drop":
-            stream = Window(stream, skip=argument)
-        elif step.name == "take":
-            stream = Window(stream, most=argument)
-        elif step.name in ("reverse", "whole"):
-            stream = Stream(argument(await stream.rest()))
-        elif step.name == "sort":
-            sorter = Sorter(argument, _needed(stages[at + 1 :]))
-            while page := await stream.read():
-                await sorter.add(page)
-            stream = Stream(await sorter.rows())
-    return stream
-
-
-def _needed(stages: Sequence[Stage]) -> int | None:
-    """Return how many of their first items the stages need, or None if that is unknown."""
-    found = 0
-    for step, argument, *_ in stages:
-        if step.name not in ("map", "drop", "take"):
-            break
-        found += 0 if step.name == "map" else argument
-        if step.name == "take":
-            return found
-    return None
-
-
-@lru_cache(limits.QUERY_PLANS)
-def _leading_filters(steps: tuple[Step, ...]) -> list[int]:
-    """Return the positions of the filters that an index can replace."""
-    return [at for at in range(head_length(steps)) if steps[at].name == "filter"]
+_OF_NO_ITEMS = TakeStage(0), DropStage(0)
+_head_length = lru_cache(limits.QUERY_PLANS)(head_length)
 
 
 async def execution_of(
@@ -106,7 +62,12 @@ async def execution_of(
 ) -> Execution:
     """Evaluate the operands of a query over a slot's "values", "keys" or "list", and plan it."""
     steps = tuple([stage.step for stage in stages])
-    template, operands = await _selection(stages, steps)
+    filters = [stage for stage in stages[: _head_length(steps)] if type(stage) is FilterStage]
+    operands: list[Value] = [None]
+    conditions = []
+    for stage in filters:
+        conditions.append(await resolved(stage.condition, operands))
+    template = normal_form(*conditions)
     readable, is_decided = ALWAYS, False
     if policies:
         clauses = [bound(clause, operands) for clause in template]
@@ -118,25 +79,12 @@ async def execution_of(
         is_log = bool(readable) and await fetched(_has_records, slot)
         part = "log" if is_log else "values"
     query = slot.queries.prepared(part, steps, template)
-    execution = Execution(slot, query, stages, operands, is_decided)
+    execution = Execution(slot, query, stages, filters, operands, is_decided)
     if query.table.remote and part == "values":
-        filters = (stages[at] for at in _leading_filters(steps))
-        if conditions := [stage.substrings for stage in filters if stage.substrings]:
-            execution.substrings = await required_substrings(slot, conditions)
+        required = [stage.substrings for stage in filters if stage.substrings]
+        if required:
+            execution.substrings = await required_substrings(slot, required)
     return execution
-
-
-async def _selection(
-    stages: Sequence[Stage], steps: tuple[Step, ...]
-) -> tuple[Template, list[Value]]:
-    """Evaluate a query's operands. Return the clauses of the branches they take, and the values."""
-    operands: list[Value] = [None]
-    conditions = []
-    for at in _leading_filters(steps):
-        condition = stages[at].condition
-        own = condition.condition if type(condition) is Joined else condition
-        conditions.append(await resolved(own, operands))
-    return normal_form(*conditions), operands
 
 
 class Execution:
@@ -153,11 +101,13 @@ class Execution:
         slot: Slot,
         query: PreparedQuery,
         stages: Sequence[Stage],
+        filters: Sequence[FilterStage],
         operands: Operands,
         decided: bool,
     ) -> None:
         self._slot, self._table = slot, query.table
         self._head, self._tail = stages[: query.plan.head], stages[query.plan.head :]
+        self._leading_filters = filters
         self._start(query, operands)
         self._race = self._join_race(stages)
         self._policy = slot.policy if slot.policy and slot.policy.needs_rows() else None
@@ -174,10 +124,11 @@ class Execution:
         """Filtered rows that must be read to their end, because any of them may raise an error."""
 
     def _join_race(self, stages: Sequence[Stage]) -> JoinRace | None:
-        conditions = [stage.condition for stage in self._head if type(stage.condition) is Joined]
-        if not conditions or self._query.part == "log" or CURRENT.get().is_fetched:
+        joins: list[Join] = []
+        for stage in self._leading_filters:
+            joins += stage.joins
+        if not joins or self._query.part == "log" or CURRENT.get().is_fetched:
             return None
-        joins = [join for condition in conditions for join in condition.joins]
         return JoinRace(self._slot, tuple([stage.step for stage in stages]), joins)
 
     async def result(self, fold: Fold) -> Value:
@@ -186,7 +137,7 @@ class Execution:
         if query.has_groups and self._may_use_entries:
             with suppress(IndexUnusable):
                 return await self._from_groups(fold)
-        if query.has_totals and self._may_use_entries and (stored := self._tail[-1].stored):
+        if query.has_totals and self._may_use_entries and (stored := self._final().stored):
             with suppress(IndexUnusable):
                 return stored.result(await fetched(query.totals, self._operands))
         if self._race and query.template and self._plan.goal == "count" and self._may_use_entries:
@@ -234,8 +185,14 @@ class Execution:
         parts = [part._replace(substrings=self.substrings) for part in ranges.parts]
         return ranges._replace(parts=parts)
 
-    def _filters(self) -> list[Stage]:
-        return [stage for stage in self._head if stage.step.name == "filter" and stage.argument]
+    def _filters(self) -> list[FilterStage]:
+        return [stage for stage in self._leading_filters if stage.test]
+
+    def _final(self) -> FinalStage:
+        """Return the last stage of a query that has groups or totals."""
+        stage = self._tail[-1]
+        assert isinstance(stage, FinalStage)
+        return stage
 
     async def _attempt(self, fold: Fold) -> Value:
         ranges = self._ranges()
@@ -254,12 +211,12 @@ class Execution:
         route = self._routes[0]
         if not ranges.exact or route is not self._query.routes[0] or route.needs_sort:
             return None
-        match [(stage.step.name, stage.argument) for stage in self._tail]:
+        match self._tail:
             case []:
                 skip, most = 0, None
-            case [("take", taken)] if taken:
+            case [TakeStage(taken)] if taken:
                 skip, most = 0, taken
-            case [("drop", skip), ("take", taken)] if taken:
+            case [DropStage(skip), TakeStage(taken)] if taken:
                 most = skip + taken
             case _:
                 return None
@@ -277,14 +234,14 @@ class Execution:
             current = plan.routes[-len(self._routes)]
             stream = self._race.beside(stream, self._query, current, self._operands)
         for stage in filters:
-            stream = Filtered(stream, stage.argument, stage is filters[-1] and not route.exact)
+            stream = Filtered(stream, stage.test, stage is filters[-1] and not route.exact)
             if (ranges.may_fail or (self._is_fallback and not route.has_index)) and not stage.stops:
                 self._unfinished = stream
         if only_counts:
             return stream
-        if route.has_index and self._tail and self._tail[-1].argument == 0 and self._is_untyped():
+        if route.has_index and self._tail and self._tail[-1] in _OF_NO_ITEMS and self._is_untyped():
             await stream.fill(1)  # even an empty page fails if the index has unusable values
-        sorts = [Stage(Step("sort"), self._sort_keys())] if route.needs_sort else []
+        sorts = [SortStage(self._sort_keys())] if route.needs_sort else []
         return await through(stream, [*sorts, *self._tail])
 
     def _is_untyped(self) -> bool:
@@ -294,8 +251,8 @@ class Execution:
     def _sort_keys(self) -> list[SortKey]:
         keys: list[SortKey] = []
         for stage in self._head:
-            if stage.step.name == "sort":
-                keys[:0] = stage.argument
+            if isinstance(stage, SortStage):
+                keys[:0] = stage.keys
             elif stage.step.name == "reverse":
                 keys = [key._replace(descending=not key.descending) for key in keys]
         return keys
@@ -356,9 +313,9 @@ class Execution:
         keys = sorted(items, reverse=self._plan.backwards)
         if not exact:
             for stage in self._filters():
-                results = await applied(stage.argument, [items[key] for key in keys])
+                results = await applied(stage.test, [items[key] for key in keys])
                 keys = [key for key, result in zip(keys, results, strict=True) if truthy(result)]
-        needed = _needed(self._tail)
+        needed = needed_items(self._tail)
         if needed is None or any(stage.step.untyped for stage in self._head):
             return keys
         sorter = Sorter(self._sort_keys(), needed)
@@ -380,9 +337,9 @@ class Execution:
 
     async def _from_groups(self, fold: Fold) -> Value:
         """Evaluate `distinct` or a count per value from an index's keys."""
-        column, last = self._plan.grouped, self._tail[-1]
-        is_tally = last.step.name == "tally"
-        groups = await self._groups(is_tally)
+        column = self._plan.grouped
+        tally = self._final().grouping
+        groups = await self._groups(tally is not None)
         values = [group.values[0] for group in groups]
         if is_untyped(column) and any(type(value) is not str for value in values):
             raise IndexUnusable
@@ -394,12 +351,12 @@ class Execution:
             if any(entry is None for _, entry in rows):
                 raise IndexUnusable
             items = self._query.items(rows)
-            if not is_tally:
+            if tally is None:
                 return await fold(await through(Stream(items), self._tail))
-            values = [cell(row, last.argument.field) for row in items]
-        if not is_tally:
+            values = [cell(row, tally.field) for row in items]
+        if tally is None:
             return await fold(Stream(values))
-        return list(map(last.argument.counted, values, (group.size for group in groups)))
+        return list(map(tally.counted, values, (group.size for group in groups)))
 
     async def _groups(self, counted: bool) -> list[Group]:
         """Return the groups in the order of their first rows."""

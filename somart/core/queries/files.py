@@ -13,17 +13,17 @@ from inspect import isawaitable
 from ..storage.interface import NotFetched
 from ..txn.transaction import fetch
 from ..values.value_types import Lambda, Value
-from .execution import Stage
+from .stages import FilterStage, MapStage, Stage
 from .streams import Items
 
 
 def waiting_for_files(stage: Stage) -> Stage:
     """Return a `filter` or `map` that fetches what it lacks, and any other stage unchanged."""
-    if stage.step.name == "map":
-        return stage._replace(argument=partial(_mapped, stage.argument))
-    if stage.step.name == "filter" and (test := stage.argument) is not None:
+    if isinstance(stage, MapStage) and stage.step.name == "map":
+        return stage._replace(convert=partial(_mapped, stage.convert))
+    if isinstance(stage, FilterStage) and (test := stage.test) is not None:
         waiting = Lambda(test.param, partial(_completed, test.fn), test.batched)
-        return stage._replace(argument=waiting)
+        return stage._replace(test=waiting)
     return stage
 
 

@@ -28,7 +28,7 @@ from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.string_format import text
 from ..values.value_types import Value
-from .conditions import UNUSABLE, Condition, normal_form, resolved
+from .conditions import UNUSABLE, normal_form, resolved
 from .streams import Items, Paged, Stream
 
 _INT = re.compile("-?[0-9]+")
@@ -46,21 +46,9 @@ class Join(NamedTuple):
     column: str
     slot: Value
     position: int | None
-    condition: Condition
+    condition: q.Condition[Value]
     is_exact: bool = False
     intersects: bool = False
-
-
-class Joined(NamedTuple):
-    """The condition of a filter that looks up rows of other slots."""
-
-    condition: Condition
-    joins: Sequence[Join]
-
-
-def joined(condition: Condition, *joins: tuple[Value, ...]) -> Joined:
-    """Return a condition with the fields of some `Join`s."""
-    return Joined(condition, [Join(*fields) for fields in joins])
 
 
 async def join_values(slot: Slot, column: str, others: Iterable[Value], field: str) -> Value:
@@ -160,7 +148,7 @@ class JoinRace:
         Raises IndexUnusable.
         """
         (join, *others), (clause, *alternatives) = self._joins, query.template
-        own = tuple(comparison for comparison in clause if comparison[:2] != q.OPAQUE[:2])
+        own = tuple(comparison for comparison in clause if comparison.column != q.OPAQUE.column)
         if others or alternatives or not join.is_exact or len(own) != len(clause) - 1:
             return None
         if any(step.name != "count" for step in query.plan.tail):
@@ -169,7 +157,7 @@ class JoinRace:
         size = await fetched(self._size, query, operands)
         if not (partners and partners.are_exact and await partners.are_at_most(size)):
             return None
-        template = ((*own, (join.column, q.IN, len(operands))),)
+        template = ((*own, q.Comparison(join.column, q.IN, len(operands))),)
         narrowed = self._slot.queries.prepared(query.part, self._steps, template)
         route = narrowed.routes[0]
         ranges = route.ranges([*operands, list(partners.values)])
@@ -191,7 +179,9 @@ class JoinRace:
         """Return each join that narrows a route, with the query whose last operand is its keys."""
         rivals = []
         for join in self._joins:
-            template = tuple((*clause, (join.column, q.IN, position)) for clause in query.template)
+            template = tuple(
+                (*clause, q.Comparison(join.column, q.IN, position)) for clause in query.template
+            )
             narrowed = self._slot.queries.prepared(query.part, self._steps, template)
             with suppress(IndexUnusable):
                 if is_narrower(narrowed.plan, route) and (partners := await self._partners(join)):

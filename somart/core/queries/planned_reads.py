@@ -1,15 +1,17 @@
 """Runs a prepared query that needs none of the program's lambdas (`Plan.is_direct`).
 
-Generated code is `(planned(…) or [query])[0]`. It creates the lambdas only if they are needed after
-all: under a read policy, while the index is unusable, or for an operand of an unexpected type.
+The lambdas are created only if they are needed after all: under a read policy, while the index is
+unusable, or for an operand of an unexpected type.
 """
 
 from __future__ import annotations
 
-from types import FunctionType
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from ..base import limits
 from ..errors import FAILURES
+from ..model.query import Shape
 from ..storage.cursor import Row
 from ..storage.index_ranges import IndexUnusable
 from ..txn.slots.prepared_queries import PreparedQuery
@@ -20,49 +22,52 @@ from ..values.value_types import Value
 from .streams import without_waiting
 
 
-async def planned_async(
-    source: Value,
-    part: str,
-    shape: str,
-    operands: tuple[Value, ...],
-    most: Value = -1,
-    is_single: bool = False,
-) -> list[Value]:
-    """Return the result in a List, or an empty one. An operand that may fail is a function."""
-    slot = source if isinstance(source, Slot) else source.local
-    query = slot.queries.named(part, shape)
-    if not (query.is_direct and most and type(most) is int):
-        return []
-    if slot.policy is not None and slot.policy.needs_rows():
-        return []
-    slot.view()
-    values = [None]
-    try:
-        for operand in operands:
-            values.append(operand() if type(operand) is FunctionType else operand)
-    except FAILURES:
-        return []
-    route = query.routes[0]
-    try:
-        if not (ranges := route.ranges(values)).exact:
-            return []
-        if route.counts_entries:
-            return [await fetched(query.count, ranges)]
-        if query.plan.goal == "exists":
-            return [bool(await query.page(route.cursor(ranges, False), 1))]
-        items = await _items(query, ranges, most)
-    except IndexUnusable:
-        return []
-    return items or [None] if is_single else [items]
+class DirectQuery(NamedTuple):
+    """A query whose `operands` give a value for each criterion of its `shape`.
 
+    It gives `most` items unless that is negative, or if it `is_single` the first one or `()`.
+    """
 
-def planned(source: Value, part: str, shape: str, operands: Value, *limit: Value) -> Value:
-    """Evaluate `planned_async` where reads do not wait."""
-    snapshot = CURRENT.get().snapshot
-    number = None if snapshot is None else snapshot[source].count(part, shape, operands)
-    if number is not None:
-        return [number]
-    return without_waiting(planned_async(source, part, shape, operands, *limit))
+    slot: Slot
+    part: str
+    shape: Shape
+    operands: Callable[[], Sequence[Value]]
+    fallback: Callable[[], Value]
+    most: Value = -1
+    is_single: bool = False
+
+    async def run_async(self) -> Value:
+        """Return the result, from the index alone if that is possible."""
+        slot = self.slot
+        query = slot.queries.shaped(self.part, self.shape)
+        if not query.is_direct or (slot.policy is not None and slot.policy.needs_rows()):
+            return await self.fallback().run_async()
+        slot.view()
+        route = query.routes[0]
+        try:
+            try:
+                operands = [None, *self.operands()]
+            except FAILURES:
+                raise IndexUnusable from None  # the lambda raises the error, if a row reaches it
+            if (ranges := route.ranges(operands)).exact:
+                if route.counts_entries:
+                    return await fetched(query.count, ranges)
+                if query.plan.goal == "exists":
+                    return bool(await query.page(route.cursor(ranges, False), 1))
+                if self.most and type(self.most) is int:
+                    items = await _items(query, ranges, self.most)
+                    return next(iter(items), None) if self.is_single else items
+        except IndexUnusable:
+            pass  # the fallback has further routes
+        return await self.fallback().run_async()
+
+    def run(self) -> Value:
+        """Return the result where reads do not wait."""
+        if (snapshot := CURRENT.get().snapshot) is not None:
+            number = snapshot[self.slot].count(self.part, self.shape, self.operands)
+            if number is not None:
+                return number
+        return without_waiting(self.run_async())
 
 
 async def _items(query: PreparedQuery, ranges: Ranges, most: int) -> list[Value]:

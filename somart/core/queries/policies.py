@@ -7,7 +7,6 @@ may count them and add them up.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import reduce
 from types import FunctionType
 from typing import NamedTuple
 
@@ -24,15 +23,7 @@ from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, drive
 from ..validation.request_type import request_value
 from ..values.value_types import Value, Variant
-from .conditions import UNUSABLE, Condition, comparison_clauses
-
-Reading = tuple[q.Columns, Callable[[Value, Value, Value], Condition]]
-"""Some columns, and a policy's condition for a caller, and for a key and a row with just those."""
-PolicyFilter = tuple[bool, Callable[[Value], Condition], *tuple[Reading, ...]]
-"""Whether a read policy is `public`, its condition for a caller, and better ones, best first.
-
-A condition `("exact", …)` holds only for the rows that the policy admits, unless an operand fails.
-"""
+from .conditions import UNUSABLE, can_compare, usable
 
 _NEVER_EQUAL: dict[str, tuple[type, ...]] = {
     "String": (int, float, bool, list, dict),
@@ -44,11 +35,40 @@ _TYPES = {"String": str, "Int": int, "Bool": bool, "Variant": Variant}
 """For the type of a column, that of the operands which are identical to the values they equal."""
 
 
+class Exact(NamedTuple):
+    """A condition that holds only for the rows that a policy admits, unless an operand fails."""
+
+    condition: q.Condition[Value]
+
+
+PolicyCondition = q.Condition[Value] | Exact
+
+
+class Reading(NamedTuple):
+    """A policy's condition for a caller, and for a key and a row with just some `columns`."""
+
+    columns: q.Columns
+    condition: Callable[[Value, Value, Value], PolicyCondition]
+
+
+class PolicyFilter(NamedTuple):
+    """A read policy: its `condition` for a caller, and better `readings`, best first."""
+
+    condition: Callable[[Value], PolicyCondition]
+    readings: Sequence[Reading] = ()
+    is_public: bool = False
+
+
 class Readable(NamedTuple):
     """Clauses that hold for each row that a caller may read, and if it `is_exact` for no other."""
 
     clauses: q.Clauses
     is_exact: bool = False
+
+
+def current_snapshot() -> Value:
+    """Return the snapshot from which straight-line code reads, or None if none is running."""
+    return CURRENT.get().snapshot
 
 
 def readable_rows(
@@ -60,7 +80,7 @@ def readable_rows(
     transaction, caller = CURRENT.get(), current_caller()
     evaluation = _Evaluation()
     clauses = q.NEVER
-    if caller.user is not None or all(is_public for is_public, *_ in filters):
+    if caller.user is not None or all(policy.is_public for policy in filters):
         request = request_value("", fields_of(caller))
         conditions = [_condition(policy, request, equalities) for policy in filters]
         no_wait, transaction.no_wait = transaction.no_wait, True
@@ -80,14 +100,15 @@ def _may_be_logged(policy: RowGuard, evaluation: _Evaluation) -> bool:
     return evaluation.has_failed or policy.logs_hidden_rows() or not CURRENT.get().is_fetched
 
 
-def _condition(policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]) -> Condition:
+def _condition(
+    policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]
+) -> PolicyCondition:
     """Return the best condition of a policy for which the query fixes the columns."""
-    _, general, *readings = policy
-    for columns, condition_for in readings:
-        values = {column: equalities.get(column) for column in columns}
+    for reading in policy.readings:
+        values = {column: equalities.get(column) for column in reading.columns}
         if all(type(x) is _TYPES[column.rpartition(":")[2]] for column, x in values.items()):
-            return condition_for(request, *partial_row(values))
-    return general(request)
+            return reading.condition(request, *partial_row(values))
+    return policy.condition(request)
 
 
 class _Evaluation:
@@ -101,32 +122,30 @@ class _Evaluation:
         self.is_exact = True
         self.has_failed = False
 
-    def of_policies(self, conditions: Sequence[Condition]) -> q.Clauses:
+    def of_policies(self, conditions: Sequence[PolicyCondition]) -> q.Clauses:
         """Return the clauses for which the conditions of all policies hold."""
         clauses = q.ALWAYS
         for condition in conditions:
             match condition:
-                case ("exact", inner):
+                case Exact(inner):
                     clauses = q.both(clauses, self._clauses(inner))
                 case _:
                     self.is_exact = False
                     clauses = q.both(clauses, self._clauses(condition))
         return clauses
 
-    def _clauses(self, condition: Condition) -> q.Clauses:
+    def _clauses(self, condition: q.Condition[Value]) -> q.Clauses:
         match condition:
-            case ("&&", *parts):
-                return reduce(q.both, map(self._clauses, parts), q.ALWAYS)
-            case ("||", *parts):
-                return reduce(q.either, map(self._clauses, parts), q.NEVER)
-            case ("if", test, then, otherwise):
+            case q.Junction(connective, parts):
+                return q.combined(connective, map(self._clauses, parts))
+            case q.Split(test, then, otherwise):
                 for outcome in self._evaluated(test):
                     self.is_exact &= type(outcome) is bool
                     branch = then if truthy(outcome) else otherwise
                     return q.UNKNOWN if outcome is UNUSABLE else self._clauses(branch)
                 # Only those rows remain for which the policy does not reach the test.
-                return self._clauses(("&&", then, otherwise))
-            case (column, op, operand):
+                return self._clauses(q.Junction("&&", (then, otherwise)))
+            case q.Comparison(column, op, operand):
                 for value in self._evaluated(operand):
                     self.is_exact &= _has_column_type(column, op, value)
                     return _comparison(column, op, value)
@@ -144,7 +163,7 @@ class _Evaluation:
             return []
 
 
-def _has_column_type(column: str, op: str, value: Value) -> bool:
+def _has_column_type(column: str, op: q.Operator, value: Value) -> bool:
     """Return whether an operand has a type with which no comparison of the column fails."""
     if value is None:
         return op in (q.EQUAL, q.PRESENT)
@@ -153,7 +172,7 @@ def _has_column_type(column: str, op: str, value: Value) -> bool:
     return type(values) is list and all(type(item) is wanted for item in values)
 
 
-def _comparison(column: str, op: str, value: Value) -> q.Clauses:
+def _comparison(column: str, op: q.Operator, value: Value) -> q.Clauses:
     """Return the clauses of a comparison. A missing or mistyped claim must not cause a scan."""
     if value is UNUSABLE:
         return q.UNKNOWN
@@ -164,4 +183,4 @@ def _comparison(column: str, op: str, value: Value) -> q.Clauses:
         return q.NEVER
     if op == q.IN and type(value) is list:
         value = [item for item in value if type(item) not in unequal]
-    return comparison_clauses(column, op, value)
+    return [(q.Comparison(column, op, usable(value)),)] if can_compare(op, value) else q.UNKNOWN

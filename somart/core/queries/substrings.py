@@ -8,10 +8,10 @@ from ..model import query as q
 from ..storage.narrowing import Substring, Substrings
 from ..txn.slots.slot import Slot
 from ..values.value_types import Value
-from .conditions import Condition, normal_form, resolved
+from .conditions import normal_form, resolved
 
 
-async def required_substrings(slot: Slot, conditions: Sequence[Condition]) -> Substrings:
+async def required_substrings(slot: Slot, conditions: Sequence[q.Condition[Value]]) -> Substrings:
     """Return what the stored text of each row has for which all conditions hold."""
     operands: list[Value] = [None]
     template = normal_form(*[await resolved(condition, operands) for condition in conditions])

@@ -12,8 +12,8 @@ from ..model.row_fields import cell
 from ..values.argument_checks import field_argument, is_function
 from ..values.search_words import TextSearch
 from ..values.value_types import Lambda, Value
-from .execution import Stage
 from .sorting import Order, SortKey
+from .stages import FilterStage, SortStage, Stage
 
 
 def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[Stage, ...]:
@@ -26,11 +26,11 @@ def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[S
         return ()
     condition = None
     if column:
-        comparisons = zip(repeat(column), q.SEARCH_OPERATORS, _operands(search))
-        condition = "&&", *comparisons, None
+        comparisons = map(q.Comparison, repeat(column), q.SEARCH_OPERATORS, _operands(search))
+        condition = q.Junction("&&", (*comparisons, None))
     return (
-        Stage(q.Step("filter"), _of_fields(fields, search.matches), condition),
-        Stage(q.Step("sort"), [SortKey(_of_fields(fields, search.score), True, Order())]),
+        FilterStage(_of_fields(fields, search.matches), condition),
+        SortStage([SortKey(_of_fields(fields, search.score), True, Order())]),
     )
 
 

@@ -12,6 +12,7 @@ Reading order, from the lowest layer up:
 6. `web/`: responses, forms, sessions and outgoing connections.
 7. `conversions`, `files` and `queries`: conversions, files, and pipelines over slots.
 8. `native/`: the builtins of `[native]` handlers.
+9. `released_queries`: the calls in packages of earlier versions.
 """
 
 # Every imported name is offered.
@@ -22,10 +23,12 @@ from __future__ import annotations
 
 from ..context.access_checks import end_access_check
 from ..model import row_expression
-from ..queries.aggregates import aggregated, aggregated_async
+from ..model.plan_file import PlanFile
+from ..queries.aggregates import StoredFold, aggregated, aggregated_async
 from ..queries.conditions import unrecorded
-from ..queries.joins import joined
-from ..queries.planned_reads import planned, planned_async
+from ..queries.joins import Join
+from ..queries.planned_reads import DirectQuery
+from ..queries.policies import Exact, PolicyFilter, Reading, current_snapshot
 from ..queries.sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
 from ..queries.text_search import search_operand
 from ..storage import index_expressions
@@ -117,7 +120,17 @@ from .numbers.numeric import round_ as round
 from .numbers.numeric import sum_ as sum
 from .numbers.randomness import random, uuid
 from .part_builtins import http_get, http_post, http_request
-from .queries import query, text_search, text_search_async
+from .queries import (
+    Comparison,
+    Junction,
+    SortBy,
+    Split,
+    as_query,
+    slot_query,
+    text_search,
+    text_search_async,
+)
+from .released_queries import joined, planned, planned_async, query
 from .row_streams import stream_csv, stream_jsonl
 from .streamed_files import (
     file_content,

@@ -6,13 +6,14 @@ change its result, and no program ever sees one.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import iscoroutinefunction
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..base import limits
 from ..errors import type_error
+from ..model import query as q
 from ..model.query import (
     IN,
     PRESENT,
@@ -24,13 +25,24 @@ from ..model.query import (
 )
 from ..ops import index, truthy
 from ..queries.aggregates import Aggregate, Grouping, StoredFold
-from ..queries.conditions import UNUSABLE, Condition
-from ..queries.execution import Fold, Stage, execution_of, through
+from ..queries.conditions import UNUSABLE
+from ..queries.execution import Fold, execution_of
 from ..queries.files import waiting_for_files
-from ..queries.joins import join_values
+from ..queries.joins import Join, join_values
 from ..queries.loops import Loop
 from ..queries.policies import PolicyFilter
 from ..queries.sorting import Order, SortKey, applied
+from ..queries.stages import (
+    DropStage,
+    FilterStage,
+    FinalStage,
+    MapStage,
+    SortStage,
+    Stage,
+    TakeStage,
+    WholeStage,
+    through,
+)
 from ..queries.streams import Items, Pause, Stream, without_waiting
 from ..queries.text_search import search_stages
 from ..txn.slots.file_store import has_files
@@ -43,15 +55,37 @@ from .containers import lists, row_queries
 from .numbers.numeric import add_up
 from .row_streams import streamed_response
 
-_FILTER, _TAKE, _FOLD = Step("filter"), Step("take"), Step("fold")
-_REVERSE = Stage(Step("reverse"), lists.reverse)
+Condition = q.Condition[Value]
+
+# The constructors for generated code, in which the operands of a condition have several types.
+Comparison: Callable[[str, q.Operator, Value], Condition] = q.Comparison
+Junction: Callable[[q.Connective, tuple[Condition, ...]], Condition] = q.Junction
+Split: Callable[[Value, Condition, Condition], Condition] = q.Split
+
+_FOLD = Step("fold")
+_REVERSE = WholeStage(lists.reverse, Step("reverse"))
 
 
-def query(source: Value, part: str = "", *policies: PolicyFilter) -> Value:
-    """Return the query of a slot's "values", "keys" or "list", or continue a query or a List."""
-    if part:
-        return Query(source if isinstance(source, Slot) else source.local, part, policies=policies)
-    return source if type(source) is Query else Query(list_argument("a query", source), "")
+class SortBy(NamedTuple):
+    """A field or lambda to sort by, with its `columns` if an index can have them.
+
+    For a field that is chosen at run time, `choices` has the columns of each.
+    """
+
+    by: Value
+    direction: Value
+    columns: q.Columns = ()
+    choices: Mapping[str, q.Columns] = {}
+
+
+def slot_query(source: Value, part: str, policies: Sequence[PolicyFilter] = ()) -> Value:
+    """Return the query of a slot's "values", "keys" or "list"."""
+    return LazyQuery(source if isinstance(source, Slot) else source.local, part, policies=policies)
+
+
+def as_query(source: Value) -> Value:
+    """Return a query unchanged, or the query of a List."""
+    return source if type(source) is LazyQuery else LazyQuery(list_argument("a query", source), "")
 
 
 def text_search(rows: Value, query: Value = None, *fields: Value) -> Value:
@@ -61,11 +95,11 @@ def text_search(rows: Value, query: Value = None, *fields: Value) -> Value:
 
 async def text_search_async(rows: Value, query: Value = None, *fields: Value) -> Value:
     """Return the rows whose fields have all words of a query, the most relevant first."""
-    listed = Query(list_argument("text_search", rows), "")
+    listed = LazyQuery(list_argument("text_search", rows), "")
     return await listed.text_search(query, *fields).run_async()
 
 
-class Query:
+class LazyQuery:
     """An immutable pipeline. Its methods have the meaning of the builtins of the same name."""
 
     __slots__ = ("_fold", "_part", "_policies", "_source", "_stages")
@@ -76,15 +110,15 @@ class Query:
         part: str,
         stages: tuple[Stage, ...] = (),
         fold: Fold = Stream.rest,
-        policies: tuple[PolicyFilter, ...] = (),
+        policies: Sequence[PolicyFilter] = (),
     ) -> None:
         self._source, self._part, self._stages, self._fold = source, part, stages, fold
         self._policies = policies
 
-    def _then(self, *stages: Stage, fold: Fold = Stream.rest) -> Query:
-        return Query(self._source, self._part, self._stages + stages, fold, self._policies)
+    def _then(self, *stages: Stage, fold: Fold = Stream.rest) -> LazyQuery:
+        return LazyQuery(self._source, self._part, self._stages + stages, fold, self._policies)
 
-    def _finally(self, finish: Callable[[Items], Value]) -> Query:
+    def _finally(self, finish: Callable[[Items], Value]) -> LazyQuery:
         async def fold(stream: Stream) -> Value:
             return finish(await stream.rest())
 
@@ -106,7 +140,7 @@ class Query:
     def loop(self, test: Value = None, condition: Condition = None, stops: bool = False) -> Loop:
         """Return the items for a `for` that writes nothing. If it `stops`, it may leave early."""
         items = self if test is None else self.filter(test, condition)
-        stream = items._then(Stage(Step("search") if stops else _FOLD))._stream
+        stream = items._then(FinalStage(Step("search") if stops else _FOLD))._stream
         return Loop(stream, limits.QUERY_PROBE_KEYS if stops else limits.ROWS_PER_PAGE)
 
     def response(
@@ -114,9 +148,9 @@ class Query:
     ) -> Value:
         """Return a response that reads the items as it is sent."""
         stages = tuple(map(waiting_for_files, self._stages)) if has_files() else self._stages
-        rows = Query(self._source, self._part, stages, policies=self._policies)
+        rows = LazyQuery(self._source, self._part, stages, policies=self._policies)
         return streamed_response(
-            builtin, rows._then(Stage(Step("search")))._stream, filename, fields
+            builtin, rows._then(FinalStage(Step("search")))._stream, filename, fields
         )
 
     async def _stream(self, pause: Pause | None = None) -> Stream:
@@ -128,54 +162,63 @@ class Query:
 
     # --- selecting --------------------------------------------------------------------------------
 
-    def filter(self, test: Value, condition: Condition = None) -> Query:
-        return self._then(Stage(_FILTER, test, condition))
+    def filter(self, test: Value, condition: Condition = None) -> LazyQuery:
+        return self._then(FilterStage(test, condition))
 
-    def requiring(self, substrings: Condition) -> Query:
+    def requiring(self, substrings: Condition) -> LazyQuery:
         """Let the store skip the rows that lack the substrings which the last filter tests."""
-        stages = list(self._stages)
-        at = max(at for at, stage in enumerate(stages) if stage.step == _FILTER)
-        stages[at] = stages[at]._replace(substrings=substrings)
-        return Query(self._source, self._part, tuple(stages), self._fold, self._policies)
+        return self._with_last_filter(lambda stage: stage._replace(substrings=substrings))
 
-    def text_search(self, query: Value, *fields: Value, column: str = "") -> Query:
+    def joining(self, *joins: Join) -> LazyQuery:
+        """Let the query read only the partners of the rows that the last filter looks up."""
+        return self._with_last_filter(lambda stage: stage._replace(joins=joins))
+
+    def _with_last_filter(self, change: Callable[[FilterStage], FilterStage]) -> LazyQuery:
+        stages = list(self._stages)
+        at, last = [(at, x) for at, x in enumerate(stages) if type(x) is FilterStage][-1]
+        stages[at] = change(last)
+        return LazyQuery(self._source, self._part, tuple(stages), self._fold, self._policies)
+
+    def text_search(self, query: Value, *fields: Value, column: str = "") -> LazyQuery:
         if not fields:
             raise type_error("text_search expects (list, query, field, …)")
         return self._then(*search_stages(query, fields, column))
 
-    def candidates(self, condition: Condition) -> Query:
+    def candidates(self, condition: Condition) -> LazyQuery:
         """Skip the rows that an index rules out. The caller tests the others."""
         return self.filter(None, condition)
 
-    def filter_by(self, *args: Value, condition: Condition = None) -> Query:
+    def filter_by(self, *args: Value, condition: Condition = None) -> LazyQuery:
         return self.filter(Lambda("", lambda row: row_queries.filter_by([row], *args)), condition)
 
-    def count_by(self, *args: Value, condition: Condition = None) -> Query:
+    def count_by(self, *args: Value, condition: Condition = None) -> LazyQuery:
         return self.filter_by(*args, condition=condition).len()
 
-    def matching(self, test: Value, condition: Condition = None) -> Query:
+    def matching(self, test: Value, condition: Condition = None) -> LazyQuery:
         """Select the first row that passes, as a List."""
-        return self._then(Stage(_FILTER, test, condition, stops=True), Stage(_TAKE, 1))
+        return self._then(FilterStage(test, condition, stops=True), TakeStage(1))
 
-    def find(self, test: Value, condition: Condition = None) -> Query:
+    def find(self, test: Value, condition: Condition = None) -> LazyQuery:
         return self.matching(test, condition)._finally(lists.first)
 
-    def any(self, test: Value, condition: Condition = None, found: bool = True) -> Query:
+    def any(self, test: Value, condition: Condition = None, found: bool = True) -> LazyQuery:
         async def exists(stream: Stream) -> bool:
             return bool(await stream.read(1)) is found
 
-        return self._then(Stage(_FILTER, test, condition, True), Stage(Step("exists")), fold=exists)
+        return self._then(
+            FilterStage(test, condition, True), FinalStage(Step("exists")), fold=exists
+        )
 
-    def all(self, test: Value, condition: Condition = None) -> Query:
+    def all(self, test: Value, condition: Condition = None) -> LazyQuery:
         """Look for a counterexample, which `condition` describes."""
         return self.any(_composed(test, lambda result: not truthy(result)), condition, found=False)
 
-    def count(self, test: Value, condition: Condition = None) -> Query:
+    def count(self, test: Value, condition: Condition = None) -> LazyQuery:
         return self.filter(test, condition).len()
 
     def join(
         self, others: Value, field: str, name: str, column: str = "", is_left: bool = False
-    ) -> Query:
+    ) -> LazyQuery:
         """Evaluate a join with a List, for which only the rows with its values of `field` count."""
 
         async def values() -> Value:
@@ -183,116 +226,119 @@ class Query:
             return await join_values(self._source, column, others, field) if is_list else UNUSABLE
 
         builtin = row_queries.left_join if name == "left_join" else row_queries.inner_join
-        partners = self.candidates((column, IN, values) if column else None)
+        partners = self.candidates(Comparison(column, IN, values) if column else None)
         if is_left:
             return partners._finally(lambda rows: builtin(rows, others, field))
         return partners._finally(lambda rows: builtin(others, rows, field))
 
     # --- ordering ---------------------------------------------------------------------------------
 
-    def sort_by(self, order: Order, *keys: tuple[Value, ...]) -> Query:
-        """Sort by keys: each a field or lambda, its direction, and its columns if it has any.
-
-        For a field that is chosen at run time, a Map has the columns of each choice.
-        """
+    def sort_by(self, order: Order, *keys: SortBy) -> LazyQuery:
         sort_keys, sorted_by = [], list[str]()
         is_indexable = is_typed = True
-        for by, direction, *given in keys:
-            columns = given[0].get(by, ()) if given and type(given[0]) is dict else given
-            descending = is_descending("sort_by", (direction,))
-            sort_keys.append(SortKey(by, descending, order))
+        for key in keys:
+            columns = key.choices.get(key.by, ()) if key.choices else key.columns
+            descending = is_descending("sort_by", (key.direction,))
+            sort_keys.append(SortKey(key.by, descending, order))
             sorted_by += opposite(columns) if descending else columns
-            is_indexable, is_typed = is_indexable and bool(columns), is_typed and order.is_typed(by)
+            is_indexable = is_indexable and bool(columns)
+            is_typed = is_typed and order.is_typed(key.by)
         step = Step("sort", tuple(sorted_by) if is_indexable else (), not is_typed)
-        return self._then(Stage(step, sort_keys))
+        return self._then(SortStage(sort_keys, step))
 
-    def sort(self, direction: Value = None, columns: tuple[str, ...] = ()) -> Query:
-        return self.sort_by(Order(), (lambda item: item, direction, *columns))
+    def sort(self, direction: Value = None, columns: tuple[str, ...] = ()) -> LazyQuery:
+        return self.sort_by(Order(), SortBy(lambda item: item, direction, columns))
 
-    def extreme_by(self, order: Order, key: tuple[Value, ...], optional: bool = False) -> Query:
+    def extreme_by(self, order: Order, key: SortBy, optional: bool = False) -> LazyQuery:
         """Evaluate `min_by` or `max_by` with a typed key, which may be `()` if it is `optional`."""
         rows = self
         if optional:
-            read = key[0] if is_function(key[0]) else Lambda("", partial(order.cell, field=key[0]))
-            condition = (undirected(key[2]), PRESENT, None) if len(key) == 3 else None
+            read = key.by if is_function(key.by) else Lambda("", partial(order.cell, field=key.by))
+            condition = None
+            if len(key.columns) == 1:
+                condition = Comparison(undirected(key.columns[0]), PRESENT, None)
             rows = self.filter(_composed(read, lambda value: value is not None), condition)
         return rows.sort_by(order, key).first()
 
-    def reverse(self) -> Query:
+    def reverse(self) -> LazyQuery:
         stages = with_step(self._stages, _REVERSE, lambda stage: stage.step.name)
-        return Query(self._source, self._part, stages, policies=self._policies)
+        return LazyQuery(self._source, self._part, stages, policies=self._policies)
 
     # --- mapping ----------------------------------------------------------------------------------
 
-    def map(self, function: Value, column: str = "", order: tuple[str, ...] = ()) -> Query:
-        """Map the items. If a `sort` follows, `order` is its direction and its column."""
-        items = self.sort_by(Order(), (function, *order)) if order else self
-        return items._then(Stage(Step("map", (column,)), partial(applied, function)))
+    def map(
+        self, function: Value, column: str = "", order: q.Columns = (), direction: str = ""
+    ) -> LazyQuery:
+        """Map the items. If a `sort` follows, `order` and `direction` describe it."""
+        items = self.sort_by(Order(), SortBy(function, direction, order)) if order else self
+        return items._then(MapStage(partial(applied, function), Step("map", (column,))))
 
-    def pluck(self, field: Value, column: str = "", order: tuple[str, ...] = ()) -> Query:
-        items = self.sort_by(Order({field: ""}), (field, *order)) if order else self
+    def pluck(
+        self, field: Value, column: str = "", order: q.Columns = (), direction: str = ""
+    ) -> LazyQuery:
+        items = self.sort_by(Order({field: ""}), SortBy(field, direction, order)) if order else self
         return items._by_page(Step("map", (column,)), row_queries.pluck, field)
 
-    def before_maps(self) -> Query:
+    def before_maps(self) -> LazyQuery:
         """Move the filters and sorts that follow maps before those, which must be pure."""
         stages = self._stages
         start, middle, end = late_selection([stage.step for stage in stages])
-        maps = stages[start:middle]
+        maps = [stage for stage in stages[start:middle] if isinstance(stage, MapStage)]
         moved = [_of_unmapped(stage, maps) for stage in stages[middle:end]]
         stages = (*stages[:start], *moved, *maps, *stages[end:])
-        return Query(self._source, self._part, stages, self._fold, self._policies)
+        return LazyQuery(self._source, self._part, stages, self._fold, self._policies)
 
-    def presorted(self) -> Query:
+    def presorted(self) -> LazyQuery:
         """Stand for a `sort` that the `map` or `pluck` before it has done."""
         return self._by_page(Step("map"), list)
 
-    def select(self, *fields: Value) -> Query:
+    def select(self, *fields: Value) -> LazyQuery:
         return self._by_page(Step("map"), row_queries.select, *fields)
 
-    def flatten(self) -> Query:
+    def flatten(self) -> LazyQuery:
         return self._by_page(Step("flatten"), lists.flatten)
 
-    def _by_page(self, step: Step, builtin: Callable[..., Items], *args: Value) -> Query:
+    def _by_page(self, step: Step, builtin: Callable[..., Items], *args: Value) -> LazyQuery:
         async def convert(page: Items) -> Items:
             return builtin(page, *args)
 
-        return self._then(Stage(step, convert))
+        return self._then(MapStage(convert, step))
 
     # --- limits -----------------------------------------------------------------------------------
 
-    def take(self, count: Value, name: str = "take") -> Query:
+    def take(self, count: Value, name: str = "take") -> LazyQuery:
         most = as_int(count, name)
-        return self if most < 0 else self._then(Stage(_TAKE, most))
+        return self if most < 0 else self._then(TakeStage(most))
 
-    def top(self, count: Value) -> Query:
+    def top(self, count: Value) -> LazyQuery:
         return self.take(count, "top")
 
-    def bottom(self, count: Value) -> Query:
+    def bottom(self, count: Value) -> LazyQuery:
         return self.reverse().take(count, "bottom")._finally(lists.reverse)
 
-    def drop(self, count: Value) -> Query:
+    def drop(self, count: Value) -> LazyQuery:
         lists.drop([], count)  # validates the argument
-        return self._then(Stage(Step("drop"), max(count, 0)))
+        return self._then(DropStage(max(count, 0)))
 
-    def slice(self, start: Value, end: Value = None) -> Query:
+    def slice(self, start: Value, end: Value = None) -> LazyQuery:
         lists.slice_([], start, end)  # validates the arguments
         if start < 0 and end is None:
             return self.bottom(-start)
         if start < 0 or (end or 0) < 0:
-            return self._then(Stage(Step("whole"), lambda items: items[start:end]))
+            return self._then(WholeStage(lambda items: items[start:end]))
         return self.drop(start).take(-1 if end is None else max(end - start, 0))
 
-    def first(self) -> Query:
+    def first(self) -> LazyQuery:
         return self.take(1)._finally(lists.first)
 
-    def last(self) -> Query:
+    def last(self) -> LazyQuery:
         return self.reverse().first()
 
-    def nth(self, position: Value) -> Query:
+    def nth(self, position: Value) -> LazyQuery:
         lists.nth([], position)  # validates the argument
         return self.drop(position).take(int(position >= 0))._finally(lists.first)
 
-    def item(self, position: int) -> Query:
+    def item(self, position: int) -> LazyQuery:
         """Evaluate `rows[position]`."""
         if position >= 0:
             return self.take(position + 1)._finally(lambda items: index(items, position))
@@ -300,16 +346,16 @@ class Query:
 
     # --- folds ------------------------------------------------------------------------------------
 
-    def len(self) -> Query:
+    def len(self) -> LazyQuery:
         async def count(stream: Stream) -> int:
             found = 0
             while page := await stream.read():
                 found += len(page)
             return found
 
-        return self._then(Stage(Step("count")), fold=count)
+        return self._then(FinalStage(Step("count")), fold=count)
 
-    def distinct(self, *field: Value, column: str = "", any_order: bool = False) -> Query:
+    def distinct(self, *field: Value, column: str = "", any_order: bool = False) -> LazyQuery:
         async def fold(stream: Stream) -> Items:
             found: dict[str, Value] = {}
             while page := await stream.read():
@@ -318,18 +364,18 @@ class Query:
             return list(found.values())
 
         items = self._by_page(Step("map", (column,)), lists.distinct, *field) if field else self
-        return items._then(Stage(Step("distinct", any_order=any_order)), fold=fold)
+        return items._then(FinalStage(Step("distinct", any_order=any_order)), fold=fold)
 
-    def sum(self, any_order: bool = False) -> Query:
+    def sum(self, any_order: bool = False) -> LazyQuery:
         async def fold(stream: Stream) -> Value:
             found, seen = 0, 0
             while page := await stream.read():
                 found, seen = add_up(page, found, seen), seen + len(page)
             return found
 
-        return self._then(Stage(Step("fold", any_order=any_order)), fold=fold)
+        return self._then(FinalStage(Step("fold", any_order=any_order)), fold=fold)
 
-    def reduce(self, start: Value, function: Lambda) -> Query:
+    def reduce(self, start: Value, function: Lambda) -> LazyQuery:
         async def fold(stream: Stream) -> Value:
             found, waits = start, iscoroutinefunction(function.fn)
             while page := await stream.read():
@@ -338,12 +384,12 @@ class Query:
                     found = await found if waits else found
             return found
 
-        return self._then(Stage(_FOLD), fold=fold)
+        return self._then(FinalStage(_FOLD), fold=fold)
 
-    def aggregate(self, field: Value, name: str, any_order: bool = False) -> Query:
+    def aggregate(self, field: Value, name: str, any_order: bool = False) -> LazyQuery:
         """Evaluate `sum_by` or `avg_by`, or `min_by` or `max_by` of an untyped field."""
         fold = partial(_aggregated, partial(Aggregate, name, name[:3], field))
-        return self._then(Stage(Step("fold", any_order=any_order)), fold=fold)
+        return self._then(FinalStage(Step("fold", any_order=any_order)), fold=fold)
 
     def agg(
         self,
@@ -352,17 +398,18 @@ class Query:
         column: str = "",
         any_order: bool = False,
         key_count: int = 1,
-    ) -> Query:
+    ) -> LazyQuery:
         """Evaluate `agg`. The grouped `column` is given if all measures count rows."""
         make = partial(Grouping, order, args, key_count)
         step = Step("tally" if column else "fold", (column,), any_order=any_order)
-        return self._then(Stage(step, make()), fold=partial(_aggregated, make))
+        return self._then(FinalStage(step, make()), fold=partial(_aggregated, make))
 
-    def in_store(self, *description: Any) -> Query:
-        """Let the store evaluate the last stage, as a `StoredFold` describes it."""
-        stored, last = StoredFold(*description), self._stages[-1]
+    def in_store(self, stored: StoredFold) -> LazyQuery:
+        """Let the store evaluate the last stage."""
+        last = self._stages[-1]
+        assert isinstance(last, FinalStage)
         last = last._replace(step=last.step._replace(packed=stored.packed), stored=stored)
-        return Query(
+        return LazyQuery(
             self._source, self._part, (*self._stages[:-1], last), self._fold, self._policies
         )
 
@@ -384,12 +431,12 @@ def _composed(function: Lambda, then: Callable[[Value], Value]) -> Lambda:
     return Lambda(function.param, lambda item: then(function.fn(item)))
 
 
-def _of_unmapped(stage: Stage, maps: tuple[Stage, ...]) -> Stage:
+def _of_unmapped(stage: Stage, maps: Sequence[MapStage]) -> Stage:
     """Return a filter or a sort that takes the items before some maps."""
 
     def mapped(item: Value) -> Value:
-        for one in maps:
-            (item,) = drive(one.argument([item]), "a map")
+        for mapping in maps:
+            (item,) = drive(mapping.convert([item]), "a map")
         return item
 
     def after_maps(function: Lambda) -> Lambda:
@@ -404,6 +451,8 @@ def _of_unmapped(stage: Stage, maps: tuple[Stage, ...]) -> Stage:
         read = key.by if is_function(key.by) else Lambda("", partial(key.order.cell, field=key.by))
         return key._replace(by=after_maps(read))
 
-    if stage.step.name == "filter":
-        return stage._replace(argument=stage.argument and after_maps(stage.argument))
-    return stage._replace(argument=list(map(sort_key, stage.argument)))
+    if isinstance(stage, FilterStage):
+        return stage._replace(test=stage.test and after_maps(stage.test))
+    if isinstance(stage, SortStage):
+        return stage._replace(keys=list(map(sort_key, stage.keys)))
+    return stage

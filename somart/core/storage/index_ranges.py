@@ -34,7 +34,7 @@ from .indexes import FIRST, Index, IndexColumn, index_key_of
 from .narrowing import Intersection, Substrings
 
 Form = Literal["rows", "keys", "count", "groups", "distinct", "fold"]
-Comparison = tuple[str, Value]
+ColumnTest = tuple[str, Value]
 """An operator and its right operand: ==, <, <=, >, >=, `starts_with`, or != with `()`."""
 
 Match = tuple[bytes, Any]
@@ -142,8 +142,8 @@ class IndexUnusable(Exception):
 def select(
     index: Index,
     equal: Sequence[Value] = (),
-    bounds: Sequence[Comparison] = (),
-    checked: Sequence[Comparison] = (),
+    bounds: Sequence[ColumnTest] = (),
+    checked: Sequence[ColumnTest] = (),
     machine: Any = None,
 ) -> IndexRange:
     """Return the range with the values `equal` in the first columns and `bounds` on the next one.

@@ -320,7 +320,7 @@ class Cell:
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
     soma_slot_layouts: ClassVar[dict[str, dict[str, Any]]] = {}
-    """The keywords of each `SlotDecl` that the compiler derived, such as its indexes and plans."""
+    """In packages built before 0.7, the keywords of each `SlotDecl` that the compiler derived."""
     soma_handler_facts: ClassVar[dict[str, dict[str, Any]]] = {}
     """The fields of each `HandlerInfo` that the compiler derived, by method, in source order."""
 

@@ -7,6 +7,7 @@ from typing import Any, ClassVar, Protocol
 
 from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, TimerInfo
 from ..model.query import Columns
+from ..model.query_plan import PackagedPaths
 from ..model.stored_types import StoredTypes, parse_type, without_constraints
 from ..model.wire_form import WireForm
 from ..storage.interface import Store, TableHandle
@@ -31,7 +32,8 @@ class SlotSpec:
         fully_listed: bool = False,
         any_key: bool = False,
         int_keys: bool = False,
-        plans: dict[str, str] | None = None,
+        access_paths: Callable[[], PackagedPaths] = dict,
+        plans: dict[str, str] | None = None,  # of packages before 0.7, which are planned again
     ) -> None:
         self.name = name
         self.type_text = without_constraints(type_text)
@@ -41,7 +43,7 @@ class SlotSpec:
         self.props = tuple(props)
         self.shared = shared
         self.indexes = tuple(indexes)
-        self.plans = plans or {}
+        self.access_paths = access_paths
         self.unique = tuple(unique)
         self.tuple_key = tuple(tuple_key)
         self.table = table

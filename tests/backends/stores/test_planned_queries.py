@@ -9,7 +9,6 @@ import pytest
 from somac.check.storage.query_costs import cost_verdicts
 from somac.reports.query_plans import plans
 from somart.core.base import limits
-from somart.core.model.plan_text import shape_text
 from somart.core.model.query_plan import Plan
 from somart.core.storage.index_ranges import IndexUnusable
 from somart.core.txn.slots.slot_queries import SlotQueries
@@ -97,7 +96,7 @@ def only_packaged_plans(monkeypatch):
 
     monkeypatch.setattr(SlotQueries, "plan", checked)
     yield
-    shapes = [shape_text(steps, clauses) for steps, clauses in unpackaged if clauses]
+    shapes = [f"{steps} {clauses}" for steps, clauses in unpackaged if clauses]
     assert not shapes, "\n".join(shapes)
 
 

@@ -30,7 +30,7 @@ def body(statements: str, edition: str | None = LATEST) -> str:
         ("require !s.has(a) else There", "if self.s.has(a):"),
         ("require a != () && b != () else Missing", "if a is None or b is None:"),
         ("if !(a == b) { print(1) }", "if ops.ne(a, b):"),
-        ("if !(len(s.keys) == 3) { print(1) }", ".len().run() != 3:"),
+        ("if !(len(s.keys) == 3) { print(1) }", ".run() != 3:"),
         ("let ok = len(s.keys) > 1 if ok == true { print(1) }", "if ok:"),
         ("let ok = len(s.keys) > 1 if ok != true { print(1) }", "if not ok:"),
     ],

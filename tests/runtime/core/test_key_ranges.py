@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import ops
-from somart.core.model.query import KEY
+from somart.core.model.query import KEY, Comparison
 from somart.core.txn.slots.key_ranges import string_bounds
 from somart.core.values.tuple_keys import decode_key, encode_key, first_component
 
@@ -25,7 +25,7 @@ def test_the_encoding_keeps_values_and_order(a, b, shared):
 @settings(max_examples=200)
 @given(STRINGS, st.sampled_from(["==", "<", "<=", ">", ">=", "starts_with"]), STRINGS)
 def test_string_bounds_are_exact(key, op, bound):
-    bounds, _ = string_bounds([(KEY, op, bound)])
+    bounds, _ = string_bounds([Comparison(KEY, op, bound)])
     order = "<" if key < bound else ">" if key > bound else "="
     holds = key.startswith(bound) if op == "starts_with" else order in op
     assert (bounds.low <= key and (bounds.high is None or key < bounds.high)) == holds

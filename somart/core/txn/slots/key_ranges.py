@@ -68,7 +68,7 @@ def is_bound(value: Value, op: str = EQUAL) -> bool:
     return type(value) is str and (value.isascii() or not any(ord(c) in _SURROGATES for c in value))
 
 
-def string_bounds(conditions: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
+def string_bounds(conditions: Iterable[Comparison[Value]]) -> tuple[KeyBounds, bool]:
     """Return the bounds of String keys, and whether they reflect all conditions.
 
     A condition that may fail ends the list, so that it fails for the same keys as in a full scan.

@@ -38,7 +38,7 @@ class Queried(Protocol):
 
     def translated(self, rows: Sequence[Item], table: TableHandle) -> Sequence[Item]: ...
 
-    def key_bounds(self, comparisons: Iterable[q.Comparison]) -> tuple[KeyBounds, bool]: ...
+    def key_bounds(self, comparisons: Iterable[q.Comparison[Value]]) -> tuple[KeyBounds, bool]: ...
 
 
 class GroupTotal(NamedTuple):
@@ -162,7 +162,7 @@ class PreparedQuery:
         if not (self.is_direct and self.routes[0].counts_entries and route.accesses):
             return None
         (access, *others), clause = route.accesses, self.template[0]
-        if others or not (access.index and access.exact) or any(x[1] == q.IN for x in clause):
+        if others or not (access.index and access.exact) or any(x.op == q.IN for x in clause):
             return None
         return self._selectors.of_index(access, clause)
 
@@ -227,10 +227,10 @@ class PreparedQuery:
         return [GroupTotal(*packing.unpack(total), size) for total, size in totals]
 
 
-def _has_plain_operand(comparison: q.Comparison) -> bool:
+def _has_plain_operand(comparison: q.Comparison[Value]) -> bool:
     column, op, value = comparison
     return op == q.PRESENT or type(value) is (int if column.endswith(":Int") else str)
 
 
-def _passes(key: Value, comparison: q.Comparison) -> bool:
-    return bool(key if comparison[1] == q.PRESENT else key != comparison[2])
+def _passes(key: Value, comparison: q.Comparison[Value]) -> bool:
+    return bool(key if comparison.op == q.PRESENT else key != comparison.operand)

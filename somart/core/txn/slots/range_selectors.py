@@ -16,7 +16,10 @@ from .key_ranges import KeyBounds
 from .slot_index import SlotIndex
 
 Operands = Sequence[Value]
-KeyBoundsOf = Callable[[Iterable[q.Comparison]], tuple[KeyBounds, bool]]
+KeyBoundsOf = Callable[[Iterable[q.Comparison[Value]]], tuple[KeyBounds, bool]]
+
+_NOT_COMPARED = q.Comparison("", q.EQUAL, q.UNIT)
+"""Stands for a checked column of an index that a clause does not compare."""
 
 
 class Ranges(NamedTuple):
@@ -49,35 +52,35 @@ class RangeSelectors:
             return selectors[0]
         return lambda operands: _union([select(operands) for select in selectors])
 
-    def of_access(self, access: Access, clause: Sequence[q.Comparison]) -> Selector:
+    def of_access(self, access: Access, clause: q.Clause) -> Selector:
         """Return the selector of one clause of a template. An IN has a range for each value."""
         for at in access.equal:
             column, op, position = clause[at]
             if op == q.IN:
-                single = *clause[:at], (column, q.EQUAL, -1), *clause[at + 1 :]
+                single = *clause[:at], q.Comparison(column, q.EQUAL, -1), *clause[at + 1 :]
                 return partial(_for_each_value, self.of_access(access, single), position)
         if access.index is None:
             return partial(self._of_keys, list(filter(_is_key_bound, clause)), not clause)
         select, exact = self.of_index(access, clause), access.exact
-        if intersection := intersected_column(access, shape_of([tuple(clause)])[0]):
+        if intersection := intersected_column(access, shape_of([clause])[0]):
             number, positions = intersection
             select = partial(_intersecting, select, number, [clause[at] for at in positions])
         return lambda operands: Ranges([wanted := select(operands)], exact and wanted.exact)
 
     def of_index(
-        self, access: Access, clause: Sequence[q.Comparison], *more: int
+        self, access: Access, clause: q.Clause, *more: int
     ) -> Callable[[Operands], IndexRange]:
         """Return the selector of one range. The operands at `more` fix further columns."""
         assert access.index is not None
-        bounds = [clause[at][1:] for at in access.bounds]
-        checked = [(q.EQUAL, q.UNIT) if at < 0 else clause[at][1:] for at in access.checked]
+        bounds = [clause[at] for at in access.bounds]
+        checked = [_NOT_COMPARED if at < 0 else clause[at] for at in access.checked]
         return self._indexes[access.index].selector(
-            [*(clause[at][2] for at in access.equal), *more],
-            [(q.UNIT_TESTS.get(op, op), position) for op, position in bounds],
-            [(q.EQUAL if op == q.UNEQUAL else op, position) for op, position in checked],
+            [*(clause[at].operand for at in access.equal), *more],
+            [(q.UNIT_TESTS.get(x.op, x.op), x.operand) for x in bounds],
+            [(q.EQUAL if x.op == q.UNEQUAL else x.op, x.operand) for x in checked],
         )
 
-    def _of_keys(self, clause: list[q.Comparison], exact: bool, operands: Operands) -> Ranges:
+    def _of_keys(self, clause: list[q.Comparison[int]], exact: bool, operands: Operands) -> Ranges:
         bounds, is_complete = self._key_bounds(q.bound(clause, operands))
         return Ranges(bounds.ranges(), exact, not is_complete)
 
@@ -85,12 +88,12 @@ class RangeSelectors:
 def _intersecting(
     select: Callable[[Operands], IndexRange],
     number: int,
-    comparisons: list[q.Comparison],
+    comparisons: list[q.Comparison[int]],
     operands: Operands,
 ) -> IndexRange:
     """Return the range that the first comparison selects, intersected with those of the others."""
     values, prefixes = list[Value](), list[Value]()
-    own_type = type(operands[comparisons[0][2]])
+    own_type = type(operands[comparisons[0].operand])
     for _, op, operand in q.bound(comparisons, operands):
         is_list = op in (q.ALL_EQUAL, q.ALL_PREFIXES) and type(operand) is list
         compared = operand if is_list else [operand]
@@ -118,7 +121,7 @@ def _union(alternatives: list[Ranges]) -> Ranges:
     return Ranges([part for several in parts for part in several], all(exact), any(may_fail))
 
 
-def _is_key_bound(comparison: q.Comparison) -> bool:
+def _is_key_bound(comparison: q.Comparison[int]) -> bool:
     column, op, _ = comparison
     is_plain_key = column.startswith("|key") and column.count("|") == 1
     return is_plain_key and op not in (q.IN, q.UNEQUAL, q.PRESENT, q.ALL_EQUAL)

@@ -55,19 +55,19 @@ def released_query(slot: Any, method: str, *args: Value, **options: Value) -> Va
     return read() if local is slot else fetched(read)
 
 
-def _evaluated(conditions: Iterable[Comparison]) -> list[Comparison]:
+def _evaluated(conditions: Iterable[tuple[Any, ...]]) -> list[Comparison[Value]]:
     """Return the conditions up to the first whose operand fails or would be recorded."""
     found = []
     with suppress(*FAILURES):
         for field, op, value in conditions:
             if type(value) is FunctionType and is_recording_active():
                 break
-            found.append((field, op, value() if type(value) is FunctionType else value))
+            found.append(Comparison(field, op, value() if type(value) is FunctionType else value))
     return found
 
 
 class _Queries:
-    def __init__(self, slot: Any, conditions: Sequence[Comparison]) -> None:
+    def __init__(self, slot: Any, conditions: Sequence[Comparison[Value]]) -> None:
         self._slot, self._conditions = slot, conditions
 
     def among(self, few: bool = False) -> Value:
@@ -107,7 +107,7 @@ class _Queries:
         if (index := slot.indexes.get(released_index(fields))) is None:
             raise IndexUnusable
         fixed = [equal[field] for field in _state_first(tuple(sorted(equal)))]
-        wanted = index.select(fixed, [one[1:] for one in conditions if one[0] == last])
+        wanted = index.select(fixed, [(x.op, x.operand) for x in conditions if x.column == last])
         cursor = Cursor(CURRENT.get(), slot.table, [wanted], bool(by), descending)
         while not cursor.done:
             slot.view()  # notes the use of an encrypted slot

@@ -103,7 +103,7 @@ class Slot(ReleasedMethods):
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for _, invariant in self._invariants)
         self._indexes: Sequence[Any] = decl.indexes
-        self._plans = decl.plans
+        self._access_paths = decl.access_paths
         self._spec, self._type = cell.app.spec, decl.type_text
         self._app, self._row_type = cell.app, decl.declared.row
         self._translation: RowTranslation | None = None
@@ -199,7 +199,7 @@ class Slot(ReleasedMethods):
     def queries(self) -> SlotQueries:
         """The slot's prepared queries."""
         indexes = {spec: self.declare(spec) for spec in map(parse_index, self._indexes)}
-        return SlotQueries(self, indexes, self._plans, self._key_columns, self._is_sharded)
+        return SlotQueries(self, indexes, self._access_paths(), self._key_columns, self._is_sharded)
 
     @cached_property
     def decoder(self) -> RowDecoder | None:
@@ -304,7 +304,7 @@ class Slot(ReleasedMethods):
             wanted = wanted._replace(after=after and escaped(after))
         return self._visible(self.key_view().keys(self._table, wanted))
 
-    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
+    def key_bounds(self, comparisons: Iterable[Comparison[Value]]) -> tuple[KeyBounds, bool]:
         """Return the range of keys that comparisons select, and whether it reflects them all."""
         return string_bounds(comparisons)
 

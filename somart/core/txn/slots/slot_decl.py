@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
 
 from ...model.program_spec import Prop
 from ...model.query import Columns
+from ...model.query_plan import PackagedPaths
 from ..owner import Owner, SlotSpec
 from .slot import Slot
 
@@ -33,6 +34,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         fully_listed: bool = False,
         any_key: bool = False,
         int_keys: bool = False,
+        access_paths: Callable[[], PackagedPaths] = dict,
         plans: dict[str, str] | None = None,
     ) -> None: ...
 
@@ -51,6 +53,7 @@ class SlotDecl(SlotSpec, Generic[S]):
         fully_listed: bool = False,
         any_key: bool = False,
         int_keys: bool = False,
+        access_paths: Callable[[], PackagedPaths] = dict,
         plans: dict[str, str] | None = None,
     ) -> None: ...
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from ...model.index_spec import EXPRESSION, STATE, Column, IndexSpec
 from ...model.row_expression import tree_of
 from ...storage.index_expressions import revision_of
-from ...storage.index_ranges import Comparison, IndexRange, IndexUnusable, prefix_selector, select
+from ...storage.index_ranges import ColumnTest, IndexRange, IndexUnusable, prefix_selector, select
 from ...storage.indexes import index_of
 from ...storage.interface import Store, TableHandle
 from ...values import Value
@@ -46,7 +46,7 @@ class SlotIndex:
             store.index(table, [self.index])
 
     def selector(
-        self, equal: Sequence[int], bounds: Sequence[Comparison], checked: Sequence[Comparison]
+        self, equal: Sequence[int], bounds: Sequence[ColumnTest], checked: Sequence[ColumnTest]
     ) -> Callable[[Sequence[Value]], IndexRange]:
         """Return `select` for a list of operands, given their positions in it."""
 
@@ -64,8 +64,8 @@ class SlotIndex:
     def select(
         self,
         equal: Sequence[Value] = (),
-        bounds: Sequence[Comparison] = (),
-        checked: Sequence[Comparison] = (),
+        bounds: Sequence[ColumnTest] = (),
+        checked: Sequence[ColumnTest] = (),
     ) -> IndexRange:
         """See `index_ranges.select`. A state must be among `equal`. Raises IndexUnusable."""
         index, machine = self.index, self._machine

@@ -8,21 +8,20 @@ from functools import lru_cache
 from ...base import limits
 from ...model import query as q
 from ...model.index_spec import IndexSpec
-from ...model.plan_text import parse_paths, parse_shape, shape_text
-from ...model.query_plan import Clause, Index, Layout, Plan, shape_of
+from ...model.query_plan import Index, Layout, PackagedPaths, Plan, shape_of
 from .prepared_queries import PreparedQuery, Queried
 from .range_selectors import RangeSelectors
 from .slot_index import SlotIndex
 
 
 class SlotQueries:
-    """Binds the compiler's `plans` (`model/plan_text.py`) to a slot, each on its first use."""
+    """Binds the compiler's `plans` (`model/plan_file.py`) to a slot, each on its first use."""
 
     def __init__(
         self,
         slot: Queried,
         indexes: Mapping[IndexSpec, SlotIndex],
-        plans: Mapping[str, str],
+        plans: PackagedPaths,
         key: q.Columns,
         sharded: bool,
     ) -> None:
@@ -31,13 +30,12 @@ class SlotQueries:
         self.layout = Layout(key, tuple(stored), sharded)
         self.selectors = RangeSelectors(stored, slot.key_bounds)
         self.prepared = lru_cache(limits.QUERY_PLANS)(self._prepared)
-        self.named = lru_cache(limits.QUERY_PLANS)(self._named)
+        self.shaped = lru_cache(limits.QUERY_PLANS)(self._shaped)
 
-    def plan(self, steps: tuple[q.Step, ...], clauses: tuple[Clause, ...]) -> Plan:
+    def plan(self, steps: tuple[q.Step, ...], clauses: tuple[q.Criteria, ...]) -> Plan:
         """Return the compiler's plan. Without one, as for `soma eval`, the planner makes it now."""
-        text = self._plans.get(shape_text(steps, clauses))
-        paths = parse_paths(text, self.layout.indexes) if text else None
-        return Plan(self.layout, steps, clauses, paths)
+        decode = self._plans.get(q.Shape(steps, clauses).normalized())
+        return Plan(self.layout, steps, clauses, decode() if decode else None)
 
     def _prepared(
         self, part: str, steps: tuple[q.Step, ...], template: q.Template
@@ -46,8 +44,8 @@ class SlotQueries:
         plan = self.plan(steps, shape_of(clauses))
         return PreparedQuery(self._slot, self.selectors, part, plan, tuple(clauses))
 
-    def _named(self, part: str, shape: str) -> PreparedQuery:
-        """Return the query of a `shape_text`, with an operand for each comparison in turn."""
-        steps, clauses = parse_shape(shape)
-        template, _ = q.template_of([[(*one, ...) for one in clause] for clause in clauses])
-        return self.prepared(part, steps, template)
+    def _shaped(self, part: str, shape: q.Shape) -> PreparedQuery:
+        """Return the query of a shape, with an operand for each comparison in turn."""
+        clauses = [[q.Comparison(x.column, x.op, ...) for x in clause] for clause in shape.clauses]
+        template, _ = q.template_of(clauses)
+        return self.prepared(part, shape.steps, template)

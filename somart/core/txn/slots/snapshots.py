@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from time import perf_counter
-from types import FunctionType
 from typing import Any
 
 from ...context.call_context import SYSTEM
 from ...errors import FAILURES
+from ...model.query import Shape
 from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.rows import Item, TableEntry
 from ...values import Value, text
@@ -101,20 +101,14 @@ class SlotSnapshot:
         self._transaction.count_row(self._table)
         return exists
 
-    def count(self, part: str, shape: str, operands: Sequence[Value]) -> int | None:
-        """Return the result of a fixed plan if that is the number of entries in a fetched range.
-
-        An operand that may fail is a function.
-        """
-        select = self._slot.queries.named(part, shape).counted_range
+    def count(self, part: str, shape: Shape, operands: Callable[[], Sequence[Value]]) -> int | None:
+        """Return the result of a `DirectQuery` if that is the size of a fetched range."""
+        select = self._slot.queries.shaped(part, shape).counted_range
         rows = self._visible if self._rights is self._cause.caller else self._rows_for_caller()
         if select is None or self._fetched is None or rows is not self._rows:
             return None
-        values = [None]
         try:
-            for operand in operands:
-                values.append(operand() if type(operand) is FunctionType else operand)
-            wanted = select(values)
+            wanted = select([None, *operands()])
         except _NOT_COUNTED:
             return None
         if not wanted.exact or (number := self._fetched.count(wanted)) is None:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ...errors import invalid_value, type_error
-from ...model.query import EQUAL, PREFIX, TUPLE_KEY, Comparison
+from ...model.query import EQUAL, PREFIX, TUPLE_KEY, Comparison, Operator
 from ...values import Value, text
 from ...values.string_format import excerpt
 from ...values.tuple_keys import decode_key, encode_key, fits, plain_key_encoder
@@ -97,9 +97,9 @@ class TupleSlot(Slot):
             and all(map(fits, value, self._types))
         )
 
-    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
+    def key_bounds(self, comparisons: Iterable[Comparison[Value]]) -> tuple[KeyBounds, bool]:
         bounds, complete = KeyBounds(), True
-        by_position: list[list[tuple[str, Value]]] = [[] for _ in self._types]
+        by_position: list[list[tuple[Operator, Value]]] = [[] for _ in self._types]
         for column, op, value in comparisons:
             if not self._is_usable(column, op, value):
                 complete = False

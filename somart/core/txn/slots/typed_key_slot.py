@@ -80,8 +80,10 @@ class TypedKeySlot(Slot):
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Keys:
         return super().keys(_bound(after), most, last)
 
-    def key_bounds(self, comparisons: Iterable[Comparison]) -> tuple[KeyBounds, bool]:
-        return super().key_bounds((column, op, _bound(value)) for column, op, value in comparisons)
+    def key_bounds(self, comparisons: Iterable[Comparison[Value]]) -> tuple[KeyBounds, bool]:
+        return super().key_bounds(
+            Comparison(x.column, x.op, _bound(x.operand)) for x in comparisons
+        )
 
     def visible_key(self, key: str) -> Value:
         return self._key.visible(super().visible_key(key))

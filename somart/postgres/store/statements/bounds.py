@@ -65,20 +65,20 @@ class Bounds:
     def __init__(self, bound: BoundSlot, scope: Scope, parameters: Parameters) -> None:
         self._bound, self._scope, self._parameters = bound, scope, parameters
 
-    def ranges(self, access: Access, clause: Sequence[q.Comparison], test: str) -> Ranges:
+    def ranges(self, access: Access, clause: q.Clause, test: str) -> Ranges:
         """Return the ranges of an access, of which none is read unless `test` holds."""
         used = [clause[at] for at in access.used]
-        listed = next((at for at in access.equal if clause[at][1] == q.IN), None)
+        listed = next((at for at in access.equal if clause[at].op == q.IN), None)
         if not used:
             ranges = Ranges(x.constant(FIRST if access.index else b""), _END)
-        elif not any(isinstance(operand, Sql) for _, _, operand in used):
+        elif not any(isinstance(comparison.operand, Sql) for comparison in used):
             ranges = self._given(access, clause, is_single=listed is None)
         elif listed is None:
             ranges = self._stored(access, clause)
         else:
             column, _, array = clause[listed]
             array = array if isinstance(array, Sql) else self._array(array)
-            item = column, q.EQUAL, Sql("operand", array.type)
+            item = q.Comparison(column, q.EQUAL, Sql("operand", array.type))
             ranges = self._stored(access, (*clause[:listed], item, *clause[listed + 1 :]))
             operands = self._scope.bind(f"array(select distinct unnest(({array})[:{MOST_RANGES}]))")
             ranges = ranges._replace(source=f"(select unnest({operands}) as operand) operands")
@@ -96,7 +96,7 @@ class Bounds:
 
         return Sql(self._parameters.add((items, BYTEAS), encode, BYTEAS))
 
-    def _given(self, access: Access, clause: Sequence[q.Comparison], is_single: bool) -> Ranges:
+    def _given(self, access: Access, clause: q.Clause, is_single: bool) -> Ranges:
         slot, table, _ = self._bound
         (template,), operands = q.template_of([clause])
         select = slot.queries.selectors.of_access(access, template)
@@ -119,14 +119,14 @@ class Bounds:
         source = f"(select distinct {name}[n : n + 2] as ends from {starts}) given"
         return Ranges("ends[1]", "ends[2]", "ends[3]", source)
 
-    def _stored(self, access: Access, clause: Sequence[q.Comparison]) -> Ranges:
-        equal = [clause[at][2] for at in access.equal]
-        bounds = [clause[at][1:] for at in access.bounds if clause[at][0] != q.TUPLE_KEY]
+    def _stored(self, access: Access, clause: q.Clause) -> Ranges:
+        equal = [clause[at].operand for at in access.equal]
+        bounds = [clause[at] for at in access.bounds if clause[at].column != q.TUPLE_KEY]
         index = self._bound.index_of(access)
         if index is None:
             return self._of_keys(equal, bounds)
         prefix = " || ".join(self._part(index, *one) for one in enumerate(equal)) or x.constant(b"")
-        ends = [self._interval(index, len(equal), *bound) for bound in bounds]
+        ends = [self._interval(index, len(equal), bound.op, bound.operand) for bound in bounds]
         low, high = _intersection(ends or [(x.constant(FIRST), _END)])
         return Ranges(f"{prefix} || {low}", f"{prefix} || {high}", prefix)
 
@@ -137,7 +137,7 @@ class Bounds:
         return self._parameters.add((column, operand), lambda c: column.encode(operand.of(c))[0])
 
     def _interval(
-        self, index: Index, number: int, op: str, operand: Given | Sql | None
+        self, index: Index, number: int, op: q.Operator, operand: Given | Sql | None
     ) -> tuple[str, str]:
         """Return the ends of the parts of one column that satisfy a comparison."""
 
@@ -184,11 +184,15 @@ class Bounds:
         start = x.constant(b"(" if self._bound.declared.key.args else b"")
         return " || ".join([start, *(self.key_part(one, at) for at, one in enumerate(components))])
 
-    def _of_keys(self, equal: list[Given | Sql], bounds: list[tuple[str, Given | Sql]]) -> Ranges:
+    def _of_keys(self, equal: list[Given | Sql], bounds: list[q.Comparison[Given | Sql]]) -> Ranges:
         """Return what `Slot.key_bounds` would."""
         is_tuple = bool(self._bound.declared.key.args)
         keys = [(q.EQUAL, self.key(equal))] if equal else []
-        keys += [(op, self.key([*equal, one])) for op, one in bounds if op not in q.UNIT_TESTS]
+        keys += [
+            (bound.op, self.key([*equal, bound.operand]))
+            for bound in bounds
+            if bound.op not in q.UNIT_TESTS
+        ]
         ends = []
         for op, whole in keys:
             key = f"rtrim({whole}, ' ')" if is_tuple and op == q.PREFIX else f"({whole})"

@@ -294,14 +294,17 @@ class StatementBuilder:
 
     def _query(self, at: int, scope: Scope) -> Array:
         _, detail, (guard, own, policies, hides, needed) = self._terms[at]
-        path, name, part, shape, *marks = detail
-        is_log = part == "list" and self._app.cells[path].soma_slots[name].declared.name != "Map"
+        read: r.QueryRead = detail
+        path, name = read.cell, read.slot
+        is_log = (
+            read.part == "list" and self._app.cells[path].soma_slots[name].declared.name != "Map"
+        )
         test = self._may(guard, scope)
         if not test or (bound := self._slot(path, name, is_log)) is None:
             return Array(_NO_ITEMS)
         if is_log:
             self._logs.add(at)
-        steps, count = tuple(q.Step(*step) for step in shape or ()), self._terms[needed]
+        steps, count = read.steps or (), self._terms[needed]
         items = None if count == r.Term(r.CONSTANT) else Given(needed)
         hides_rows = bool(self._call.values[hides])
         readable = self._cases(policies, scope) if hides_rows else [(True, q.ALWAYS)]
@@ -310,12 +313,12 @@ class StatementBuilder:
             holds = _joined([test, first, second])
             where = holds if isinstance(holds, str) else ""
             fetch = QueryFetch(bound, scope, self.parameters, where, self._most_rows(scope))
-            if part == "list":
+            if read.part == "list":
                 for other in (bound.slot.table, bound.slot.log):
                     fetch.first_key(self._tables[other.name])
             selected = q.countable(q.within(clauses, allowed), steps)
-            demand = Demand(items, hides_rows, not q.covers(clauses, allowed), r.NARROWED in marks)
-            keys += [fetch.scan()] if shape is None else fetch.keys(steps, selected, demand)
+            demand = Demand(items, hides_rows, not q.covers(clauses, allowed), read.is_narrowed)
+            keys += [fetch.scan()] if read.steps is None else fetch.keys(steps, selected, demand)
         is_exact = len(keys) == 1 and keys[0].is_exact
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)
         is_single = is_exact and count[:2] == (r.CONSTANT, 1)
@@ -327,14 +330,14 @@ class StatementBuilder:
         if at in self._terms.given:
             return [(True, q.ALWAYS if self._call.values[at] else q.NEVER)]
         if op == r.COMPARE:
-            is_list = detail[1] == q.IN and inputs[0] not in self._terms.given
+            is_list = detail.op == q.IN and inputs[0] not in self._terms.given
             array = self._array(inputs[0], scope) if is_list else None
             value = (
                 Sql(scope.bind(array.text), array.item)
                 if array
                 else self._operand(inputs[0], scope)
             )
-            return [(True, [((detail[0], detail[1], value),)])]
+            return [(True, [(q.Comparison(detail.column, detail.op, value),)])]
         if op == r.IF:
             return list(self._split_cases(scope, *inputs))[:_MOST_CASES]
         if op not in (r.AND, r.OR):

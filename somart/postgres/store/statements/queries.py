@@ -59,14 +59,14 @@ class QueryFetch:
         """Fetch whether a table has any row."""
         return Keys(self._facts(_WHOLE, table).page(self._ranges(_WHOLE, ()), "1"))
 
-    def _ranges(self, access: Access, clause: tuple[q.Comparison, ...]) -> Ranges:
+    def _ranges(self, access: Access, clause: q.Clause) -> Ranges:
         return self._bounds.ranges(access, clause, self._test)
 
     def scan(self) -> Keys:
         """Fetch the keys of the whole table."""
         return self._whole(_WHOLE, (), str(self._most))
 
-    def _whole(self, access: Access, clause: tuple[q.Comparison, ...], limit: str) -> Keys:
+    def _whole(self, access: Access, clause: q.Clause, limit: str) -> Keys:
         keys = self._facts(access).page(self._ranges(access, clause), limit)
         return Keys(f"case when cardinality({keys}) < {limit} then {keys} end")
 
@@ -98,7 +98,7 @@ class QueryFetch:
         plan: Plan,
         route: Route,
         access: Access,
-        clause: tuple[q.Comparison, ...],
+        clause: q.Clause,
         demand: Demand,
     ) -> Keys:
         is_ordered = route.order is not None and (route.sorts or plan.order == ())
@@ -140,9 +140,7 @@ class QueryFetch:
         self._parameters.has_reach |= bool(spare) and grows
         return self._parameters.number((demand.items, spare, grows, self._most), length)
 
-    def _groups(
-        self, plan: Plan, access: Access, clause: tuple[q.Comparison, ...]
-    ) -> Iterator[Keys]:
+    def _groups(self, plan: Plan, access: Access, clause: q.Clause) -> Iterator[Keys]:
         form = "groups" if plan.tail[-1].name == "tally" else "distinct"
         firsts = self._facts(access).groups(self._ranges(access, clause), form, self._most)
         keys = f"array(select substr(owner, 9) from {firsts})"
@@ -165,7 +163,7 @@ def _is_one_merge(plan: Plan, route: Route, access: Access) -> bool:
     return is_in_order and not any(map(q.has_items, columns))
 
 
-def _accesses(route: Route, clauses: q.Clauses) -> list[tuple[Access, tuple[q.Comparison, ...]]]:
+def _accesses(route: Route, clauses: q.Clauses) -> list[tuple[Access, q.Clause]]:
     if route.accesses is None:
         return [(_WHOLE, ())]
     return list(zip(route.accesses, clauses, strict=True))

@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `chat.py`."""
+"""The specifications, queries and helper methods of `chat.py`."""
 
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell, ScaleSpec, Value, read_ahead
+from ._somart import Cell, Lambda, ScaleSpec, Value, read_ahead, std
 
 if TYPE_CHECKING:
     from .chat import Chat
     from .program import App
+
+_PLANS = std.PlanFile(globals(), "_chat_plans.json")
 
 
 class _ChatBase(Cell):
@@ -22,28 +24,6 @@ class _ChatBase(Cell):
     soma_scale = ScaleSpec(
         replicas=5, shard="messages", consistency="eventual", tolerance=1, memory="256Mi"
     )
-    soma_slot_layouts = {
-        "messages": {
-            "any_key": True,
-            "indexes": (".room:String", ".sent_ms:Int"),
-            "plans": {
-                '[[["filter"]],[[[".sent_ms:Int","<"]]]]': "[[[[[1,[],[0],[],true]],null,false,false,true],[null,[]]]]",
-                '[[["filter"]],[[[".room:String","=="],["",""]]]]': "[[[[[0,[0]]],[]],[[[0,[0]]],null],[null,[]]]]",
-            },
-        },
-        "rooms": {
-            "any_key": True,
-            "plans": {
-                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-            },
-        },
-        "online": {
-            "any_key": True,
-            "plans": {
-                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-            },
-        },
-    }
     soma_handler_facts = {
         "post": {"responses": ("404",), "memory_only": True},
         "deliver": {
@@ -84,6 +64,38 @@ class _ChatBase(Cell):
     }
     if TYPE_CHECKING:
         app: App
+
+    def soma_query_history_messages(self: Chat, room: Value) -> Value:
+        """messages.values
+        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell:48"""
+        _value: Value = std.slot_query(self.messages, "values")
+
+        async def _step(m: Value) -> Value:
+            return m["room"] == room and await self.get_status_async(m["id"]) != "expired"
+
+        return _value.filter(
+            Lambda("m", _step, batched=True),
+            condition=std.Junction("&&", (std.Comparison(".room:String", "==", room), None)),
+        ).requiring(
+            std.Junction("&&", (std.Comparison(".room:String", "has substring", room), None))
+        )
+
+    def soma_query_every_messages(self: Chat, oldest: Value) -> Value:
+        """messages.values |> filter(m => m.sent_ms < oldest) — app.cell:64"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(self.messages, "values").filter(
+                Lambda("m", lambda m: m["sent_ms"] < oldest),
+                condition=std.Comparison(".sent_ms:Int", "<", oldest),
+            )
+
+        return std.DirectQuery(
+            self.messages.local,
+            "values",
+            _PLANS.shape("filter by sent_ms"),
+            lambda: (oldest,),
+            _soma_query,
+        )
 
     def soma_keys_deliver(
         self: Chat, soma_keys: read_ahead.KeyCollector, id_: Value = None

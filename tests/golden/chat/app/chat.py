@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ._chat_base import _ChatBase
+from ._chat_base import _PLANS, _ChatBase
 from ._somart import (
     Lambda,
     MachineDecl,
@@ -62,26 +62,16 @@ class Chat(_ChatBase):
     )
     async def history(self, room: str) -> list[MessageView]:
         """on history(room: String) — app.cell:47"""
-        _value: Value = std.query(self.messages, "values")
-
-        async def _step(m: Value) -> Value:
-            return m["room"] == room and await self.get_status_async(m["id"]) != "expired"
-
-        _value_2: Value = std.sort_by_keys(
-            await _value.filter(
-                Lambda("m", _step, batched=True),
-                condition=("&&", (".room:String", "==", room), None),
-            )
-            .requiring(("&&", (".room:String", "has substring", room), None))
-            .run_async(),
+        _value: Value = std.sort_by_keys(
+            await self.soma_query_history_messages(room).run_async(),
             std.Order({}),
             (Lambda("m", lambda m: m["sent_ms"]), "asc"),
         )
 
-        async def _step_2(m: Value) -> Value:
+        async def _step(m: Value) -> Value:
             return await self.view(m["id"])
 
-        return ops.typed(await std.map_async(_value_2, Lambda("m", _step_2, batched=True)))
+        return ops.typed(await std.map_async(_value, Lambda("m", _step, batched=True)))
 
     @handler("room_list", http_route="GET /room_list", returns="List<Room>")
     async def room_list(self) -> list[Room]:
@@ -117,23 +107,9 @@ class Chat(_ChatBase):
     async def _every_1(self) -> Value:
         """every — app.cell:62"""
         oldest: int = std.now_ms() - self.app.settings.read("CHAT_RETENTION")
-        m: Value
         _last: Value = None
         for m in read_ahead.items(
-            (
-                await std.planned_async(
-                    self.messages, "values", '[[["filter"]],[[[".sent_ms:Int","<"]]]]', (oldest,)
-                )
-                or [
-                    await std.query(self.messages, "values")
-                    .filter(
-                        Lambda("m", lambda m: m["sent_ms"] < oldest),
-                        condition=(".sent_ms:Int", "<", oldest),
-                    )
-                    .run_async()
-                ]
-            )[0],
-            self.soma_keys_1_8,
+            await self.soma_query_every_messages(oldest).run_async(), self.soma_keys_1_8
         ):
             if preempt.due:
                 preempt.poll()
@@ -148,20 +124,20 @@ class Chat(_ChatBase):
         "Map<String, Message>",
         (Prop("persistent"),),
         shared=True,
-        **_ChatBase.soma_slot_layouts["messages"],
+        **_PLANS.layout("Chat.messages"),
     )
     rooms = SlotDecl(
         "rooms",
         "Map<String, Room>",
         (Prop("persistent"),),
         shared=True,
-        **_ChatBase.soma_slot_layouts["rooms"],
+        **_PLANS.layout("Chat.rooms"),
     )
     online = SlotDecl(
         "online",
         "Map<String, Int>",
         (Prop("ephemeral"), Prop("local")),
-        **_ChatBase.soma_slot_layouts["online"],
+        **_PLANS.layout("Chat.online"),
     )
     message_lifecycle = MachineDecl(
         "message_lifecycle",

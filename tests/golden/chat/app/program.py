@@ -16,6 +16,7 @@ from ._somart import (
     SettingSpec,
     SourceMap,
     StorageFacts,
+    read_constants,
 )
 from .chat import Chat
 
@@ -52,53 +53,23 @@ def _tests() -> tuple[type[Cell], ...]:
     return (Tests,)
 
 
+_SCHEMA = read_constants(globals(), "_schema.json")
+
 PROGRAM = ProgramSpec(
     name="chat",
     cells=(Chat,),
     tests=DeferredCells(_tests),
     manifest=ManifestSpec(name="chat", version="0.1.0", description="A chat with live events"),
     source_map=_source_map(),
-    variants={},
-    records={
-        "Draft": (("room", "String"), ("user", "String"), ("text", "String")),
-        "Message": (
-            ("id", "String"),
-            ("room", "String"),
-            ("user", "String"),
-            ("text", "String"),
-            ("sent_ms", "Int"),
-        ),
-        "MessageView": (
-            ("id", "String"),
-            ("room", "String"),
-            ("user", "String"),
-            ("text", "String"),
-            ("sent_ms", "Int"),
-            ("status", "String"),
-        ),
-        "Room": (("name", "String"), ("last", "String")),
-    },
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
         "Chat.history": "The messages of a room that have not expired, oldest first.",
         "_soma_settings": "How long a message stays in the history.",
     },
     edition="2028",
-    storage=StorageFacts(
-        id_sources={"Chat.messages": {"Chat": "post"}, "Chat.rooms#values": {"Chat": "post"}},
-        constrained={
-            "Draft.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
-            "Draft.user": "String [min_length(1), max_length(40)]",
-            "Draft.text": "String [max_length(2000)]",
-            "Message.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
-            "Message.user": "String [min_length(1), max_length(40)]",
-            "Message.text": "String [max_length(2000)]",
-            "MessageView.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
-            "MessageView.user": "String [min_length(1), max_length(40)]",
-            "MessageView.text": "String [max_length(2000)]",
-        },
-        formats=("Date", "DateTime", "UUID"),
-        strict_types=True,
-    ),
     exposure=Exposure(no_broadcast=True, dashboard_token=True),
     isolates_tests=True,
     strict_job_status=True,

@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `inventory.py`."""
+"""The specifications, queries and helper methods of `inventory.py`."""
 
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell, RulePart, RuleRead, RuleSpec, Value, ops
+from ._somart import Cell, Lambda, RulePart, RuleRead, RuleSpec, Value, ops, std
 
 if TYPE_CHECKING:
     from .inventory import Inventory
     from .program import App
+
+_PLANS = std.PlanFile(globals(), "_inventory_plans.json")
 
 
 class _InventoryBase(Cell):
@@ -50,14 +52,6 @@ class _InventoryBase(Cell):
             enforced=False,
         ),
     )
-    soma_slot_layouts = {
-        "stock": {
-            "fully_listed": True,
-            "plans": {
-                '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-            },
-        },
-    }
     soma_handler_facts = {
         "receive": {"responses": ("409",)},
         "reserve": {
@@ -84,6 +78,12 @@ class _InventoryBase(Cell):
     }
     if TYPE_CHECKING:
         app: App
+
+    def soma_query_report_stock(self: Inventory) -> Value:
+        """stock.keys |> map(item => stock_of(item)) — app.cell:67"""
+        return std.slot_query(self.stock, "keys").map(
+            Lambda("item", lambda item: self.stock_of(item))
+        )
 
     def _rule_1(self: Inventory, _id: str) -> Value:
         return self.get_status(_id) == "new" or ops.gt(

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from ._inventory_base import _InventoryBase
+from ._inventory_base import _PLANS, _InventoryBase
 from ._somart import (
-    Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
@@ -86,17 +85,13 @@ class Inventory(_InventoryBase):
     @handler("report")
     def report(self) -> Value:
         """on report() — app.cell:67"""
-        return (
-            std.query(self.stock, "keys")
-            .map(Lambda("item", lambda item: self.stock_of(item)))
-            .run()
-        )
+        return self.soma_query_report_stock().run()
 
     stock = SlotDecl(
         "stock",
         "Map<String, Int>",
         (Prop("persistent"), Prop("consistent")),
-        **_InventoryBase.soma_slot_layouts["stock"],
+        **_PLANS.layout("Inventory.stock"),
     )
     orders = SlotDecl("orders", "Map<String, Map>", (Prop("persistent"), Prop("consistent")))
     order = MachineDecl(

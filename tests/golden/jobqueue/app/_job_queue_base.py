@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `job_queue.py`."""
+"""The specifications, queries and helper methods of `job_queue.py`."""
 
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
@@ -7,11 +7,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell, RulePart, RuleRead, RuleSpec, ScaleSpec, Value, ops, read_ahead, std
+from ._somart import (
+    Cell,
+    Lambda,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+    ScaleSpec,
+    Value,
+    ops,
+    read_ahead,
+    std,
+)
 
 if TYPE_CHECKING:
     from .job_queue import JobQueue
     from .program import App
+
+_PLANS = std.PlanFile(globals(), "_job_queue_plans.json")
 
 
 class _JobQueueBase(Cell):
@@ -38,17 +51,6 @@ class _JobQueueBase(Cell):
             enforced=False,
         ),
     )
-    soma_slot_layouts = {
-        "jobs": {
-            "any_key": True,
-            "indexes": (".expires_ms:Int", ".id|state:String"),
-            "plans": {
-                '[[["filter"],["take"]],[[[".id|state:String","=="]]]]': "[[[[[1,[0],[],[],true]],[],false,false,true],[[[1,[0],[],[],true]],null,false,false,true],[null,[]]]]",
-                '[[["filter"]],[[[".expires_ms:Int","<="]]]]': "[[[[[0,[],[0],[],true]],null,false,false,true],[null,[]]]]",
-            },
-        },
-        "workers": {"any_key": True},
-    }
     soma_handler_facts = {
         "submit": {
             "responses": ("404", "409"),
@@ -77,19 +79,13 @@ class _JobQueueBase(Cell):
             "responses": ("404",),
             "memory_only": True,
             "affinity": {"jobs": "id", "#states": "id"},
-            "read_plan": (
-                '[["const",null],["const",true],["arg",0],["row",["JobQueue","jobs"],1,2],["call","==",3,0],["!",null,4],["state",["JobQueue",""],5,2]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("JobQueue.job"), {}),
             "straight_line": True,
             "changes": False,
         },
         "stats": {
             "memory_only": True,
-            "read_plan": (
-                '[["const",true],["size",["JobQueue","jobs"],0],["size",["JobQueue","workers"],0]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("JobQueue.stats"), {}),
             "straight_line": True,
             "proved_result": True,
             "changes": False,
@@ -117,6 +113,37 @@ class _JobQueueBase(Cell):
     if TYPE_CHECKING:
         app: App
 
+    def soma_query_claim_next(self: JobQueue) -> Value:
+        """jobs.values |> find(j => get_status(j.id) == "queued") — app.cell:47"""
+
+        def _soma_query() -> Value:
+            _value: Value = std.slot_query(self.jobs, "values")
+
+            async def _step(j: Value) -> Value:
+                return await self.get_status_async(j["id"]) == "queued"
+
+            return _value.find(
+                Lambda("j", _step, batched=True),
+                condition=std.Comparison(".id|state:String", "==", "queued"),
+            )
+
+        return std.DirectQuery(
+            self.jobs.local,
+            "values",
+            _PLANS.shape("take by id|state"),
+            lambda: ("queued",),
+            _soma_query,
+            most=1,
+            is_single=True,
+        )
+
+    def soma_query_sweep_jobs(self: JobQueue) -> Value:
+        """jobs.values |> filter(j => j.expires_ms <= now_ms()) — app.cell:76"""
+        return std.slot_query(self.jobs, "values").filter(
+            Lambda("j", lambda j: j["expires_ms"] <= std.now_ms()),
+            condition=std.Comparison(".expires_ms:Int", "<=", std.unrecorded(lambda: std.now_ms())),
+        )
+
     async def _rule_1(self: JobQueue, _id: str) -> Value:
         _holds = await self.get_status_async(_id) != "completed"
         if not _holds:
@@ -139,8 +166,8 @@ class _JobQueueBase(Cell):
         return {"jobs": self.jobs.local.len(), "workers": self.workers.len()}
 
     def soma_straight_stored(self: JobQueue, soma_rows: std.Snapshot, id_: Value) -> Value:
-        _subject_2: Value = soma_rows[self.jobs].get(id_)
-        the_value = _subject_2
+        _subject: Value = soma_rows[self.jobs].get(id_)
+        the_value = _subject
         if the_value is None:
             raise ops.rejected(404, f"unknown job {id_}")
         return the_value

@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `tests.py`."""
+"""The specifications, queries and helper methods of `tests.py`."""
 
 from __future__ import annotations
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from ._job_queue_base import _JobQueueBase
+from ._job_queue_base import _PLANS, _JobQueueBase
 from ._somart import (
-    Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
@@ -50,26 +49,7 @@ class JobQueue(_JobQueueBase):
     async def claim(self, worker: str) -> Value:
         """on claim(worker: String) — app.cell:45"""
         self.workers.set(worker, self.app.codecs.checked(std.now_ms(), "workers", "Int"))
-        _value: Value = std.query(self.jobs, "values")
-
-        async def _step(j: Value) -> Value:
-            return await self.get_status_async(j["id"]) == "queued"
-
-        next_: Value = (
-            await std.planned_async(
-                self.jobs,
-                "values",
-                '[[["filter"],["take"]],[[[".id|state:String","=="]]]]',
-                ("queued",),
-                1,
-                True,
-            )
-            or [
-                await _value.find(
-                    Lambda("j", _step, batched=True), condition=(".id|state:String", "==", "queued")
-                ).run_async()
-            ]
-        )[0]
+        next_: Value = await self.soma_query_claim_next().run_async()
         if next_ is None:
             return std.response(204, "")
         await self.transition_async(next_["id"], "claimed")
@@ -146,16 +126,9 @@ class JobQueue(_JobQueueBase):
     @handler("sweep")
     async def sweep(self) -> Value:
         """on sweep() — app.cell:75"""
-        j: Value
         _last: Value = None
         for j in read_ahead.items(
-            await std.query(self.jobs, "values")
-            .filter(
-                Lambda("j", lambda j: j["expires_ms"] <= std.now_ms()),
-                condition=(".expires_ms:Int", "<=", std.unrecorded(lambda: std.now_ms())),
-            )
-            .run_async(),
-            self.soma_keys_1_sweep,
+            await self.soma_query_sweep_jobs().run_async(), self.soma_keys_1_sweep
         ):
             if preempt.due:
                 preempt.poll()
@@ -176,13 +149,13 @@ class JobQueue(_JobQueueBase):
         "Map<String, Job>",
         (Prop("persistent"),),
         shared=True,
-        **_JobQueueBase.soma_slot_layouts["jobs"],
+        **_PLANS.layout("JobQueue.jobs"),
     )
     workers = SlotDecl(
         "workers",
         "Map<String, Int>",
         (Prop("ephemeral"), Prop("local")),
-        **_JobQueueBase.soma_slot_layouts["workers"],
+        **_PLANS.layout("JobQueue.workers"),
     )
     job_lifecycle = MachineDecl(
         "job_lifecycle",

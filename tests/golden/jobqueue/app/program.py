@@ -16,6 +16,7 @@ from ._somart import (
     SettingSpec,
     SourceMap,
     StorageFacts,
+    read_constants,
 )
 from .job_queue import JobQueue
 
@@ -52,6 +53,8 @@ def _tests() -> tuple[type[Cell], ...]:
     return (Tests,)
 
 
+_SCHEMA = read_constants(globals(), "_schema.json")
+
 PROGRAM = ProgramSpec(
     name="jobqueue",
     cells=(JobQueue,),
@@ -60,41 +63,14 @@ PROGRAM = ProgramSpec(
         name="jobqueue", version="0.1.0", description="A job queue: every job completes or expires"
     ),
     source_map=_source_map(),
-    variants={},
-    records={
-        "NewJob": (("id", "String?"), ("task", "String"), ("ttl_ms", "Int")),
-        "Job": (
-            ("id", "String"),
-            ("task", "String"),
-            ("expires_ms", "Int"),
-            ("attempts", "Int"),
-            ("worker", "String?"),
-            ("result", "String?"),
-            ("reason", "String?"),
-        ),
-        "JobView": (
-            ("id", "String"),
-            ("task", "String"),
-            ("expires_ms", "Int"),
-            ("attempts", "Int"),
-            ("worker", "String?"),
-            ("result", "String?"),
-            ("reason", "String?"),
-            ("status", "String"),
-        ),
-        "Stats": (("jobs", "Int"), ("workers", "Int")),
-    },
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
         "JobQueue.claim": "Gives the next job to a worker, or responds with 204 if there is none."
     },
     edition="2028",
-    storage=StorageFacts(
-        field_defaults={"NewJob.task": ("string", "none"), "NewJob.ttl_ms": ("int", "3600000")},
-        id_sources={"JobQueue.jobs": {"JobQueue": "submit"}},
-        constrained={"NewJob.id": "String? [min_length(1)]", "NewJob.ttl_ms": "Int [ge(0)]"},
-        formats=("Date", "DateTime", "UUID"),
-        strict_types=True,
-    ),
     exposure=Exposure(no_broadcast=True, dashboard_token=True),
     isolates_tests=True,
     strict_job_status=True,

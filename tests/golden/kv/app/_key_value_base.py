@@ -1,26 +1,21 @@
-"""The specifications, plans and helper methods of `key_value.py`."""
+"""The specifications, queries and helper methods of `key_value.py`."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell
+from ._somart import Cell, std
 
 if TYPE_CHECKING:
     from .program import App
+
+_PLANS = std.PlanFile(globals(), "_key_value_plans.json")
 
 
 class _KeyValueBase(Cell):
     """The specifications and helper methods of cell KeyValue."""
 
     soma_name = "KeyValue"
-    soma_slot_layouts = {
-        "entries": {
-            "plans": {
-                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-            }
-        },
-    }
     soma_handler_facts = {
         "request": {
             "responses": ("404", "405", "409"),

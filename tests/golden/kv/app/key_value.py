@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ._key_value_base import _KeyValueBase
+from ._key_value_base import _PLANS, _KeyValueBase
 from ._somart import Prop, SlotDecl, Value, handler, ops, std
 
 
@@ -77,6 +77,6 @@ class KeyValue(_KeyValueBase):
         "entries",
         "Map<String, Map>",
         (Prop("persistent"), Prop("consistent")),
-        **_KeyValueBase.soma_slot_layouts["entries"],
+        **_PLANS.layout("KeyValue.entries"),
     )
     reads = SlotDecl("reads", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))

@@ -7,7 +7,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
-from ._somart import Cell, DeferredCells, ManifestSpec, ProgramSpec, SourceMap
+from ._somart import (
+    Cell,
+    DeferredCells,
+    ManifestSpec,
+    ProgramSpec,
+    SourceMap,
+    StorageFacts,
+    read_constants,
+)
 from .key_value import KeyValue
 
 if TYPE_CHECKING:
@@ -43,6 +51,8 @@ def _tests() -> tuple[type[Cell], ...]:
     return (KeyValueTests,)
 
 
+_SCHEMA = read_constants(globals(), "_schema.json")
+
 PROGRAM = ProgramSpec(
     name="kv",
     cells=(KeyValue,),
@@ -51,7 +61,10 @@ PROGRAM = ProgramSpec(
         name="kv", version="0.1.0", description="A durable key-value store over HTTP"
     ),
     source_map=_source_map(),
-    variants={},
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
     package=__package__,
     app_class=App,
 )

@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `orders.py`."""
+"""The specifications, queries and helper methods of `orders.py`."""
 
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
@@ -23,6 +23,8 @@ from ._somart import (
 if TYPE_CHECKING:
     from .orders import Orders
     from .program import App
+
+_PLANS = std.PlanFile(globals(), "_orders_plans.json")
 
 
 class _OrdersBase(Cell):
@@ -49,16 +51,6 @@ class _OrdersBase(Cell):
             enforced=False,
         ),
     )
-    soma_slot_layouts = {
-        "customers": {"any_key": True},
-        "orders": {
-            "any_key": True,
-            "indexes": (".customer:String",),
-            "plans": {
-                '[[["filter"]],[[[".customer:String","=="]]]]': "[[[[[0,[0],[],[],true]],[],false,false,true],[[[0,[0],[],[],true]],null,false,false,true],[null,[]]]]"
-            },
-        },
-    }
     soma_handler_facts = {
         "register": {"responses": ("409",), "affinity": {"customers": "name"}},
         "login": {"responses": ("401",), "affinity": {"customers": "name"}},
@@ -75,10 +67,7 @@ class _OrdersBase(Cell):
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"orders": "req.user", "#states": ""},
-            "read_plan": (
-                '[["const",null],["const",true],["const",false],["arg",0],["field","user",3],["compare",[".customer:String","=="],4],["query",["Orders","orders","values",[["filter",[],false,false,""]]],1,5,1,2,0],["item",null,6],["row",["Orders","orders"],1,7],["field","customer",8],["call","==",9,4],["field","id",8],["row",["Orders","orders"],10,11],["call","==",12,0],["!",null,13],["&&",null,10,14],["state",["Orders",""],15,11]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("Orders.mine"), {}),
             "grows": True,
             "straight_line": True,
             "changes": False,
@@ -126,6 +115,23 @@ class _OrdersBase(Cell):
     if TYPE_CHECKING:
         app: App
 
+    def soma_query_mine_orders(self: Orders, req: Value) -> Value:
+        """orders.values |> filter(o => o.customer == req.user) — app.cell:54"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(self.orders, "values").filter(
+                Lambda("o", lambda o: o["customer"] == ops.entry(req, "user")),
+                condition=std.Comparison(".customer:String", "==", lambda: ops.entry(req, "user")),
+            )
+
+        return std.DirectQuery(
+            self.orders.local,
+            "values",
+            _PLANS.shape("filter by customer"),
+            lambda: (ops.entry(req, "user"),),
+            _soma_query,
+        )
+
     async def _rule_1(self: Orders, _id: str) -> Value:
         _holds = await self.get_status_async(_id) == "open"
         if not _holds:
@@ -142,24 +148,7 @@ class _OrdersBase(Cell):
     def soma_straight_mine(self: Orders, soma_rows: std.Snapshot, req: Value) -> Value:
         return [
             self.soma_straight_view(soma_rows, o["id"])
-            for o in preempt.paced(
-                (
-                    std.planned(
-                        self.orders,
-                        "values",
-                        '[[["filter"]],[[[".customer:String","=="]]]]',
-                        (lambda: ops.entry(req, "user"),),
-                    )
-                    or [
-                        std.query(self.orders, "values")
-                        .filter(
-                            Lambda("o", lambda o: o["customer"] == ops.entry(req, "user")),
-                            condition=(".customer:String", "==", lambda: ops.entry(req, "user")),
-                        )
-                        .run()
-                    ]
-                )[0]
-            )
+            for o in preempt.paced(self.soma_query_mine_orders(req).run())
         ]
 
     def soma_straight_view(self: Orders, soma_rows: std.Snapshot, id_: Value) -> Value:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ._orders_base import _OrdersBase
+from ._orders_base import _PLANS, _OrdersBase
 from ._somart import (
     Lambda,
     MachineDecl,
@@ -29,7 +29,7 @@ class Orders(_OrdersBase):
         returns="Profile",
     )
     async def register(self, name: str, password: str) -> Profile:
-        """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
+        """on register(name: String [pattern("^\\\\w+$"), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
         hash_: str = await std.hash_password(password)
         if await self.customers.has(name):
             raise ops.rejected(409, f"customer {name} already exists")
@@ -112,22 +112,7 @@ class Orders(_OrdersBase):
     @handler("mine", "req: Request", http_route="GET /mine", returns="List<OrderView>", user=True)
     async def mine(self, req: Value) -> list[OrderView]:
         """on mine(req: Request) — app.cell:53"""
-        _value: Value = (
-            await std.planned_async(
-                self.orders,
-                "values",
-                '[[["filter"]],[[[".customer:String","=="]]]]',
-                (lambda: ops.entry(req, "user"),),
-            )
-            or [
-                await std.query(self.orders, "values")
-                .filter(
-                    Lambda("o", lambda o: o["customer"] == ops.entry(req, "user")),
-                    condition=(".customer:String", "==", lambda: ops.entry(req, "user")),
-                )
-                .run_async()
-            ]
-        )[0]
+        _value: Value = await self.soma_query_mine_orders(req).run_async()
 
         async def _step(o: Value) -> Value:
             return await self.view(o["id"])
@@ -210,14 +195,14 @@ class Orders(_OrdersBase):
         "Map<String, Customer>",
         (Prop("persistent"),),
         shared=True,
-        **_OrdersBase.soma_slot_layouts["customers"],
+        **_PLANS.layout("Orders.customers"),
     )
     orders = SlotDecl(
         "orders",
         "Map<String, Order>",
         (Prop("persistent"),),
         shared=True,
-        **_OrdersBase.soma_slot_layouts["orders"],
+        **_PLANS.layout("Orders.orders"),
     )
     order = MachineDecl(
         "order",

@@ -15,6 +15,7 @@ from ._somart import (
     ProgramSpec,
     SourceMap,
     StorageFacts,
+    read_constants,
 )
 from .orders import Orders
 
@@ -51,6 +52,8 @@ def _tests() -> tuple[type[Cell], ...]:
     return (Tests,)
 
 
+_SCHEMA = read_constants(globals(), "_schema.json")
+
 PROGRAM = ProgramSpec(
     name="orders",
     cells=(Orders,),
@@ -63,29 +66,15 @@ PROGRAM = ProgramSpec(
         webhooks={"payments": {"secret": "file:payments.secret", "scheme": "stripe"}},
     ),
     source_map=_source_map(),
-    variants={},
-    records={
-        "Customer": (("hash", "String"), ("roles", "List<String>")),
-        "Profile": (("name", "String"), ("roles", "List<String>")),
-        "Order": (("id", "String"), ("item", "String"), ("cents", "Int"), ("customer", "String")),
-        "OrderView": (
-            ("id", "String"),
-            ("item", "String"),
-            ("cents", "Int"),
-            ("customer", "String"),
-            ("status", "String"),
-        ),
-    },
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
         "Orders.appoint": "Grants a role, effective at the customer's next login.",
         "Orders.paid": "The provider repeats an event until it gets a 200. Its events vary, so they have no record.",
     },
     edition="2028",
-    storage=StorageFacts(
-        id_sources={"Orders.orders": {"Orders": "buy"}},
-        formats=("Date", "DateTime", "UUID"),
-        strict_types=True,
-    ),
     exposure=Exposure(
         offers=(("Orders", "changes", ("order_changed",), False),),
         no_broadcast=True,

@@ -1,4 +1,4 @@
-"""The specifications, plans and helper methods of `pricing_engine.py`."""
+"""The specifications, queries and helper methods of `pricing_engine.py`."""
 
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from .pricing_engine import PricingEngine
     from .program import App
 
+_PLANS = std.PlanFile(globals(), "_pricing_engine_plans.json")
+
 
 class _PricingEngineBase(Cell):
     """The specifications and helper methods of cell PricingEngine."""
@@ -21,22 +23,6 @@ class _PricingEngineBase(Cell):
     soma_loops = ("blotter", "revalue", "freeze", "_every_1")
     soma_scale = ScaleSpec(replicas=50, consistency="strong", tolerance=2, cpu=4, memory="8Gi")
     soma_migrations = ()
-    soma_slot_layouts = {
-        "trades": {
-            "any_key": True,
-            "plans": {
-                '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
-                '[[["map"],["filter"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
-            },
-        },
-        "greeks": {
-            "any_key": True,
-            "plans": {
-                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-            },
-        },
-        "price_cache": {"any_key": True},
-    }
     soma_handler_facts = {
         "book_trade": {"responses": ("404", "409"), "memory_only": True},
         "quote": {},
@@ -49,20 +35,14 @@ class _PricingEngineBase(Cell):
         "trade": {
             "responses": ("404",),
             "memory_only": True,
-            "read_plan": (
-                '[["const",null],["const",true],["arg",0],["row",["PricingEngine","trades"],1,2],["call","==",3,0],["!",null,4],["field","symbol",3],["row",["PricingEngine","price_cache"],5,6],["state",["PricingEngine",""],5,2]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("PricingEngine.trade"), {}),
             "straight_line": True,
             "changes": False,
         },
         "blotter": {
             "responses": ("404",),
             "memory_only": True,
-            "read_plan": (
-                '[["const",null],["const",true],["const",false],["query",["PricingEngine","trades","keys",[["map",[""],false,false,""]]],1,1,1,2,0],["item",null,3],["row",["PricingEngine","trades"],1,4],["call","==",5,0],["!",null,6],["field","symbol",5],["row",["PricingEngine","price_cache"],7,8],["state",["PricingEngine",""],7,4]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("PricingEngine.blotter"), {}),
             "grows": True,
             "straight_line": True,
             "changes": False,
@@ -70,10 +50,7 @@ class _PricingEngineBase(Cell):
         "risk": {
             "memory_only": True,
             "affinity": {"greeks": ""},
-            "read_plan": (
-                '[["const",null],["const",true],["const",false],["query",["PricingEngine","greeks","values",null],1,1,1,2,0],["item",null,3],["row",["PricingEngine","greeks"],1,4]]',
-                {},
-            ),
+            "read_plan": (_PLANS.read_plan("PricingEngine.risk"), {}),
             "grows": True,
             "straight_line": True,
             "changes": False,
@@ -84,21 +61,46 @@ class _PricingEngineBase(Cell):
     if TYPE_CHECKING:
         app: App
 
-    async def _query_1_blotter(self: PricingEngine) -> Value:
-        _value_2: Value = std.query(self.trades, "keys")
+    def soma_query_blotter_trades(self: PricingEngine) -> Value:
+        """trades.keys |> map(trade) — app.cell:78"""
+        _value: Value = std.slot_query(self.trades, "keys")
 
-        async def _step_2(argument_1: Value) -> Value:
+        async def _step(argument_1: Value) -> Value:
             return await self.trade(argument_1)
 
-        return _value_2.map(Lambda("argument 1", _step_2, batched=True))
+        return _value.map(Lambda("argument 1", _step, batched=True))
+
+    def soma_query_revalue_trades(self: PricingEngine, _input: Value) -> Value:
+        """blotter() |> filter(t => t.status == "pending" || t.status == "confirmed") — app.cell:84"""
+        return std.as_query(_input).filter(
+            Lambda("t", lambda t: t["status"] == "pending" or t["status"] == "confirmed")
+        )
+
+    def soma_query_blotter_trades_2(self: PricingEngine) -> Value:
+        """trades.keys |> map(trade) — app.cell:78"""
+        _value: Value = std.slot_query(self.trades, "keys")
+
+        async def _step(argument_1: Value) -> Value:
+            return await self.trade(argument_1)
+
+        return _value.map(Lambda("argument 1", _step, batched=True))
+
+    def soma_query_blotter_trades_straight(self: PricingEngine, soma_rows: Value) -> Value:
+        """trades.keys |> map(trade) — app.cell:78"""
+        return std.slot_query(self.trades, "keys").map(
+            Lambda("argument 1", lambda argument_1: self.soma_straight_trade(soma_rows, argument_1))
+        )
+
+    async def _query_1_blotter(self: PricingEngine) -> Value:
+        return self.soma_query_blotter_trades_2()
 
     def soma_straight_trade(self: PricingEngine, soma_rows: std.Snapshot, id_: Value) -> Value:
         found = soma_rows[self.trades].get(id_)
         if found is None:
             raise ops.rejected(404, f"unknown trade {id_}")
         mark: float = (
-            _value_2
-            if (_value_2 := self.price_cache.get(found["symbol"])) is not None
+            _value
+            if (_value := self.price_cache.get(found["symbol"])) is not None
             else found["price"]
         )
         profit: float = ops.mul(found["quantity"], mark - found["price"])
@@ -117,15 +119,7 @@ class _PricingEngineBase(Cell):
         )
 
     def soma_straight_blotter(self: PricingEngine, soma_rows: std.Snapshot) -> Value:
-        return (
-            std.query(self.trades, "keys")
-            .map(
-                Lambda(
-                    "argument 1", lambda argument_1: self.soma_straight_trade(soma_rows, argument_1)
-                )
-            )
-            .run()
-        )
+        return self.soma_query_blotter_trades_straight(soma_rows).run()
 
     def soma_straight_risk(self: PricingEngine, soma_rows: std.Snapshot) -> Value:
         return self.greeks.local.values()

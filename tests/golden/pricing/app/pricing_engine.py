@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from ._pricing_engine_base import _PricingEngineBase
+from ._pricing_engine_base import _PLANS, _PricingEngineBase
 from ._somart import (
-    Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
@@ -114,12 +113,7 @@ class PricingEngine(_PricingEngineBase):
     @handler("blotter", http_route="GET /blotter", returns="List<TradeView>")
     async def blotter(self) -> list[TradeView]:
         """on blotter() — app.cell:78"""
-        _value: Value = std.query(self.trades, "keys")
-
-        async def _step(argument_1: Value) -> Value:
-            return await self.trade(argument_1)
-
-        return ops.typed(await _value.map(Lambda("argument 1", _step, batched=True)).run_async())
+        return ops.typed(await self.soma_query_blotter_trades().run_async())
 
     @handler("risk", http_route="GET /risk", returns="List<Position>")
     async def risk(self) -> list[Position]:
@@ -133,11 +127,8 @@ class PricingEngine(_PricingEngineBase):
             if preempt.due:
                 preempt.poll()
             await self.greeks.delete(symbol)
-        t: Value
         for t in read_ahead.items(
-            await std.query(await self._query_1_blotter())
-            .filter(Lambda("t", lambda t: t["status"] == "pending" or t["status"] == "confirmed"))
-            .run_async(),
+            await self.soma_query_revalue_trades(await self._query_1_blotter()).run_async(),
             self.soma_keys_2_revalue,
         ):
             if preempt.due:
@@ -193,20 +184,20 @@ class PricingEngine(_PricingEngineBase):
         "Map<String, Trade>",
         (Prop("persistent"),),
         shared=True,
-        **_PricingEngineBase.soma_slot_layouts["trades"],
+        **_PLANS.layout("PricingEngine.trades"),
     )
     greeks = SlotDecl(
         "greeks",
         "Map<String, Position>",
         (Prop("persistent"),),
         shared=True,
-        **_PricingEngineBase.soma_slot_layouts["greeks"],
+        **_PLANS.layout("PricingEngine.greeks"),
     )
     price_cache = SlotDecl(
         "price_cache",
         "Map<String, Float>",
         (Prop("ephemeral"), Prop("local")),
-        **_PricingEngineBase.soma_slot_layouts["price_cache"],
+        **_PLANS.layout("PricingEngine.price_cache"),
     )
     trade_lifecycle = MachineDecl(
         "trade_lifecycle",

@@ -15,6 +15,7 @@ from ._somart import (
     ProgramSpec,
     SourceMap,
     StorageFacts,
+    read_constants,
 )
 from .pricing_engine import PricingEngine
 
@@ -51,6 +52,8 @@ def _tests() -> tuple[type[Cell], ...]:
     return (Tests,)
 
 
+_SCHEMA = read_constants(globals(), "_schema.json")
+
 PROGRAM = ProgramSpec(
     name="pricing",
     cells=(PricingEngine,),
@@ -61,58 +64,15 @@ PROGRAM = ProgramSpec(
         description="A pricing engine: trades, their life and their risk",
     ),
     source_map=_source_map(),
-    variants={},
-    records={
-        "NewTrade": (
-            ("id", "String"),
-            ("symbol", "String"),
-            ("quantity", "Int"),
-            ("price", "Float"),
-        ),
-        "Trade": (
-            ("id", "String"),
-            ("symbol", "String"),
-            ("quantity", "Int"),
-            ("price", "Float"),
-            ("booked_ms", "Int"),
-        ),
-        "TradeView": (
-            ("id", "String"),
-            ("symbol", "String"),
-            ("quantity", "Int"),
-            ("price", "Float"),
-            ("booked_ms", "Int"),
-            ("status", "String"),
-            ("value", "Float"),
-            ("profit", "Float"),
-        ),
-        "Quote": (("symbol", "String"), ("price", "Float")),
-        "Position": (("symbol", "String"), ("delta", "Int"), ("exposure", "Float")),
-    },
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
         "PricingEngine.confirm": "Each handler is one transaction: for an unknown trade, the 404 also undoes the transition.",
         "PricingEngine.freeze": "Ends the day by freezing the unfinished trades, and returns their number.",
     },
     edition="2028",
-    storage=StorageFacts(
-        constrained={
-            "NewTrade.id": "String [min_length(1)]",
-            "NewTrade.symbol": "String [min_length(1)]",
-            "NewTrade.quantity": "Int [ge(-1000000000), le(1000000000)]",
-            "NewTrade.price": "Float [ge(0), le(1000000000)]",
-            "Trade.id": "String [min_length(1)]",
-            "Trade.symbol": "String [min_length(1)]",
-            "Trade.quantity": "Int [ge(-1000000000), le(1000000000)]",
-            "Trade.price": "Float [ge(0), le(1000000000)]",
-            "TradeView.id": "String [min_length(1)]",
-            "TradeView.symbol": "String [min_length(1)]",
-            "TradeView.quantity": "Int [ge(-1000000000), le(1000000000)]",
-            "TradeView.price": "Float [ge(0), le(1000000000)]",
-            "Quote.price": "Float [ge(0), le(1000000000)]",
-        },
-        formats=("Date", "DateTime", "UUID"),
-        strict_types=True,
-    ),
     exposure=Exposure(no_broadcast=True, dashboard_token=True),
     isolates_tests=True,
     strict_job_status=True,
