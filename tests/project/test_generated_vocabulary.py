@@ -39,7 +39,8 @@ def test_the_search_finds_each_kind_of_name():
 
 @pytest.mark.parametrize("package", PACKAGES, ids=lambda package: package.parent.name)
 def test_generated_packages(package):
-    code = re.sub(r"//.*", "", (package / "app.cell").read_text("utf-8"))
+    sources = "\n".join(path.read_text("utf-8") for path in package.rglob("*.cell"))
+    code = re.sub(r"//.*", "", sources)
     written_by_user = set(re.findall(r"\w+", code))
     modules = [path.read_text("utf-8") for path in package.glob("*.py")]
     assert modules

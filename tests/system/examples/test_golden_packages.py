@@ -1,4 +1,4 @@
-"""The generated code of the examples, kept as golden files in tests/golden/NAME/.
+"""The generated code of the examples and the product starter, kept in tests/golden/NAME/.
 
 A difference is not necessarily an error. If it is intended, rerun the tests with UPDATE_GOLDEN=1
 and commit the files.
@@ -12,27 +12,30 @@ from pathlib import Path
 import pytest
 
 from somac import __version__
+from somac.cli import run_command
 from tests.support.paths import ROOT, TESTS
 from tests.support.programs import build_package
 
 GOLDEN = TESTS / "golden"
-NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders"]
+NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders", "product"]
 
 
 def source_of(name: str) -> Path:
+    if name == "product":
+        return ROOT / "somac" / "starters" / name / "main.cell"
     return (
         ROOT / ("tests/programs" if name in ("kv", "inventory") else "examples") / name / "app.cell"
     )
 
 
 def own_files(dist: Path) -> dict[str, str]:
-    """Return the generated files' contents, without the runtime and the digests."""
+    """Return the generated files' contents, without the runtime, front end and digests."""
     skipped = {"certificate.json", "source_map.json"}
     return {
         path.relative_to(dist).as_posix(): path.read_text("utf-8")
         for path in sorted(dist.rglob("*"))
         if path.is_file()
-        and "_somart" not in path.parts
+        and {"_somart", "frontend-files"}.isdisjoint(path.parts)
         and not path.name.startswith(".")
         and path.name not in skipped
     }
@@ -42,6 +45,9 @@ def own_files(dist: Path) -> dict[str, str]:
 @pytest.mark.parametrize("name", NAMES)
 def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
     source = source_of(name)
+    if name == "product":
+        assert run_command(["new", str(tmp_path / "app"), "--template", name]) == 0
+        source = tmp_path / "app" / source.name
     build_package(source, tmp_path / "dist")
     files = {
         path: text.replace(f"somac {__version__}", "somac VERSION")
@@ -57,5 +63,5 @@ def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_snapshots_include_source_and_output(name: str) -> None:
-    kept = (GOLDEN / name / "app" / "app.cell").read_text("utf-8")
+    kept = (GOLDEN / name / "app" / source_of(name).name).read_text("utf-8")
     assert kept == source_of(name).read_text("utf-8")

@@ -1,0 +1,17 @@
+"""Starts app: `python -m app -p 8080`."""
+
+from __future__ import annotations
+
+import sys
+
+from ._somart.core.node import main as run_node
+from .program import PROGRAM
+
+
+def main() -> None:
+    """Run a node until it is stopped. This is the console script's entry point."""
+    sys.exit(run_node(PROGRAM, sys.argv[1:], built=True))
+
+
+if __name__ == "__main__":
+    main()

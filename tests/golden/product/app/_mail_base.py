@@ -1,0 +1,22 @@
+"""The specifications, queries and helper methods of `mail.py`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell, ScaleSpec
+
+if TYPE_CHECKING:
+    from .program import App
+
+
+class _MailBase(Cell):
+    """The specifications and helper methods of cell Mail."""
+
+    soma_name = "Mail"
+    soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
+    soma_handler_facts = {
+        "send": {"responses": ("500", "502"), "inner": True},
+    }
+    if TYPE_CHECKING:
+        app: App

@@ -1,0 +1,346 @@
+"""The specifications, queries and helper methods of `notes.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import (
+    Cell,
+    Lambda,
+    PolicySpec,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+    ScaleSpec,
+    Value,
+    handler,
+    ops,
+    read_ahead,
+    std,
+)
+from .types import Note
+
+if TYPE_CHECKING:
+    from .notes import Notes
+    from .program import App
+
+_PLANS = std.PlanFile(globals(), "_notes_plans.json")
+
+
+class _NotesBase(Cell):
+    """The specifications and helper methods of cell Notes."""
+
+    soma_name = "Notes"
+    soma_loops = ("list_notes",)
+    soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
+    soma_migrations = ()
+    soma_policies = (
+        PolicySpec(
+            "notes stay in their organisation",
+            "notes",
+            ("read", "insert", "update", "delete"),
+            method="_policy_1_notes",
+            uses=("org",),
+            condition="Orgs.is_member(note.org, caller.user)",
+            fields=("org",),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("bd183864fd88",)),
+        ),
+        PolicySpec(
+            "authors and admins change a note",
+            "notes",
+            ("insert", "update", "delete"),
+            method="_policy_2_notes",
+            uses=("author", "org"),
+            condition="note.author == caller.user || Orgs.is_admin(note.org, caller.user)",
+            fields=("author", "org"),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("e14ce3e19b87", "80b628024a7a")),
+        ),
+    )
+    soma_rules = (
+        RuleSpec(
+            "rule",
+            "a note is stored under its id",
+            "12c0e4271e40",
+            (
+                RulePart(
+                    "_rule_1",
+                    reads=(
+                        RuleRead("Notes.notes", uses=()),
+                        RuleRead("Notes.notes", uses=("", "id")),
+                    ),
+                    over="keys",
+                ),
+            ),
+            enforced=False,
+        ),
+        RuleSpec(
+            "rule",
+            "a note keeps its organisation and author",
+            "46fe2cd08c2e",
+            (
+                RulePart(
+                    "_rule_2",
+                    reads=(
+                        RuleRead("Notes.notes", uses=()),
+                        RuleRead("Notes.notes", uses=("", "author", "org")),
+                        RuleRead("Notes.notes", uses=("", "author", "org")),
+                    ),
+                    over="changes",
+                ),
+            ),
+            enforced=False,
+        ),
+        RuleSpec(
+            "foreign key",
+            "notes.org -> orgs",
+            "cdee52981897",
+            (
+                RulePart(
+                    "_rule_3",
+                    reads=(
+                        RuleRead("Notes.notes", uses=("org",)),
+                        RuleRead(
+                            "Orgs.orgs",
+                            parent=0,
+                            via=".org:Int, .id:Int desc, |key|int:Int",
+                            uses=(),
+                            needs_row=True,
+                        ),
+                    ),
+                    over="values",
+                ),
+            ),
+        ),
+    )
+    soma_handler_facts = {
+        "list_notes": {
+            "memory_only": True,
+            "affinity": {"notes": "org"},
+            "runs_as": "caller",
+            "read_plan": (
+                _PLANS.read_plan("Notes.list_notes"),
+                {"search_operand": std.search_operand},
+            ),
+            "grows": True,
+            "straight_line": True,
+            "changes": False,
+        },
+        "add_note": {
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"notes": ""},
+            "runs_as": "caller",
+        },
+        "show_note": {
+            "responses": ("404",),
+            "memory_only": True,
+            "affinity": {"notes": "id"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("Notes.show_note"), {}),
+            "straight_line": True,
+            "changes": False,
+        },
+        "edit_note": {
+            "responses": ("404",),
+            "memory_only": True,
+            "affinity": {"notes": "id"},
+            "runs_as": "caller",
+        },
+        "delete_note": {
+            "responses": ("404",),
+            "memory_only": True,
+            "affinity": {"notes": "id"},
+            "runs_as": "caller",
+        },
+        "_policy_1_notes": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_2_notes": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    def soma_query_policies_of_notes(self: Notes) -> Value:
+        """The read policies of notes, as filters — main.cell:18"""
+        if (soma_rows := std.current_snapshot()) is not None:
+            return self.soma_query_policies_of_notes_straight(soma_rows)
+
+        def _condition(caller: Value, _row_key: Value, note: Value) -> Value:
+            async def _operand() -> Value:
+                return await self.app.Orgs.is_member(note["org"], ops.entry(caller, "user"))
+
+            return std.Exact(std.Split(_operand, True, False))
+
+        return (std.PolicyFilter(lambda caller: None, [std.Reading((".org:Int",), _condition)]),)
+
+    def soma_query_list_notes_matches(self: Notes, org: Value, q: Value) -> Value:
+        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:38"""
+        return (
+            std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
+            .filter(
+                Lambda("n", lambda n: n["org"] == org),
+                condition=std.Comparison(".org:Int", "==", org),
+            )
+            .text_search(q, "title", "body", column=_PLANS.column("$search_words|items:String"))
+        )
+
+    def soma_query_list_notes_items(self: Notes, matches: Value, page: Value) -> Value:
+        """matches
+        |> sort_by("id", "desc")
+        |> drop((page - 1) * PAGE_SIZE)
+        |> take(PAGE_SIZE) — main.cell:39"""
+        return (
+            std.as_query(matches)
+            .sort_by(std.Order({"id": "Int"}), std.SortBy("id", "desc", (".id:Int",)))
+            .drop((page - 1) * 20)
+            .take(20)
+        )
+
+    def soma_query_list_notes_total(self: Notes, matches: Value) -> Value:
+        """len(matches) — main.cell:43"""
+        return std.as_query(matches).len()
+
+    def soma_query_policies_of_notes_straight(self: Notes, soma_rows: std.Snapshot) -> Value:
+        """The read policies of notes, as filters — main.cell:18"""
+        return (
+            std.PolicyFilter(
+                lambda caller: None,
+                [
+                    std.Reading(
+                        (".org:Int",),
+                        lambda caller, _row_key, note: std.Exact(
+                            std.Split(
+                                lambda: self.app.Orgs.soma_straight_is_member(
+                                    soma_rows, note["org"], ops.entry(caller, "user")
+                                ),
+                                True,
+                                False,
+                            )
+                        ),
+                    )
+                ],
+            ),
+        )
+
+    async def _rule_1(self: Notes, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(id_: Value) -> Value:
+            note = await self.notes.get(id_)
+            return note is None or note["id"] == id_
+
+        return await std.all_async(_value, Lambda("id", _step, batched=True))
+
+    async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(_row_key: Value) -> Value:
+            old: Value = _soma_old
+            new = await self.notes.get(_row_key)
+            return (
+                old is None
+                or new is None
+                or new["org"] == old["org"]
+                and new["author"] == old["author"]
+            )
+
+        return await std.all_async(
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_8])
+        )
+
+    async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(orgs_referrer: Value) -> Value:
+            return await self.app.Orgs.orgs.has(orgs_referrer["org"])
+
+        return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
+
+    @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
+    async def _policy_1_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
+        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:20"""
+        return await self.app.Orgs.is_member(note["org"], ops.entry(caller, "user"))
+
+    @handler("_policy_2_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
+    async def _policy_2_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
+        """on _policy_2_notes(caller: Request, _row_key: Any, note: Note) — main.cell:22"""
+        return ops.typed(
+            note["author"] == ops.entry(caller, "user")
+            or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
+        )
+
+    def soma_straight_list_notes(
+        self: Notes, soma_rows: std.Snapshot, org: Value, q: Value = "", page: Value = 1
+    ) -> Value:
+        matches: list[Value] = self.soma_query_list_notes_matches(org, q)
+        items: list[Value] = self.soma_query_list_notes_items(matches, page).run()
+        total: int = self.soma_query_list_notes_total(matches).run()
+        return {"items": items, "total": total, "has_more": total > page * 20}
+
+    def soma_straight_show_note(self: Notes, soma_rows: std.Snapshot, id_: Value) -> Value:
+        _subject: Value = soma_rows[self.notes].get(id_)
+        the_value = _subject
+        if the_value is None:
+            raise ops.rejected(404, "There is no such note.")
+        return the_value
+
+    def soma_straight__policy_1_notes(
+        self: Notes, soma_rows: std.Snapshot, caller: Value, _row_key: Value, note: Value
+    ) -> Value:
+        return self.app.Orgs.soma_straight_is_member(
+            soma_rows, note["org"], ops.entry(caller, "user")
+        )
+
+    def soma_keys_1_8(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+        soma_keys.row(self.notes, _row_key)
+
+    def soma_keys_show_note(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.notes, id_)
+
+    def soma_keys_edit_note(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, change: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_show_note, id_)
+        soma_keys.row(self.notes, id_)
+
+    def soma_keys_delete_note(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.key(self.notes, id_, deletes=True)
+
+    def soma_keys__policy_1_notes(
+        self: Notes,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        note: Value = None,
+    ) -> None:
+        soma_keys.call(self.app.Orgs.soma_keys_is_member, note["org"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_2_notes(
+        self: Notes,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        note: Value = None,
+    ) -> None:
+        soma_keys.call(self.app.Orgs.soma_keys_is_admin, note["org"], ops.entry(caller, "user"))

@@ -1,0 +1,880 @@
+"""The specifications, queries and helper methods of `orgs.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import (
+    Cell,
+    Lambda,
+    PolicySpec,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+    ScaleSpec,
+    Value,
+    Variant,
+    handler,
+    ops,
+    preempt,
+    read_ahead,
+    std,
+)
+from .types import Invitation, Membership, Org
+
+if TYPE_CHECKING:
+    from .orgs import Orgs
+    from .program import App
+
+_PLANS = std.PlanFile(globals(), "_orgs_plans.json")
+
+
+class _OrgsBase(Cell):
+    """The specifications and helper methods of cell Orgs."""
+
+    soma_name = "Orgs"
+    soma_stores = True
+    soma_loops = ("my_orgs", "team", "my_invitations")
+    soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
+    soma_migrations = ()
+    soma_policies = (
+        PolicySpec(
+            "members see their organisation",
+            "orgs",
+            ("read",),
+            method="_policy_1_orgs",
+            keyed=True,
+            condition="is_member(id, caller.user)",
+            fields=(),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("d9c7463c4d3d",)),
+        ),
+        PolicySpec(
+            "admins change it",
+            "orgs",
+            ("insert", "update", "delete"),
+            method="_policy_2_orgs",
+            uses=("id",),
+            condition="is_admin(o.id, caller.user)",
+            fields=("id",),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("603d60193035",)),
+        ),
+        PolicySpec(
+            "members see each other",
+            "members",
+            ("read",),
+            method="_policy_3_members",
+            keyed=True,
+            uses=(),
+            key_parts=1,
+            condition="is_member(key[0], caller.user)",
+            fields=(),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("d9315f26e5e2",)),
+        ),
+        PolicySpec(
+            "joining takes an invitation",
+            "members",
+            ("insert",),
+            method="_policy_4_members",
+            uses=("email", "org", "role"),
+            condition="m.email == caller.user && invitations[(m.org, m.email)]?.role == m.role",
+            fields=("email", "org", "role"),
+            of_caller=("user",),
+            tables=("Orgs.invitations",),
+            clauses=(("user",), ("a4823acd3500",), ("805465c0546a",)),
+        ),
+        PolicySpec(
+            "admins assign roles",
+            "members",
+            ("update",),
+            method="_policy_5_members",
+            uses=("org",),
+            condition="is_admin(m.org, caller.user)",
+            fields=("org",),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("80b628024a7a",)),
+        ),
+        PolicySpec(
+            "members leave or are removed",
+            "members",
+            ("delete",),
+            method="_policy_6_members",
+            uses=("email", "org"),
+            condition="m.email == caller.user || is_admin(m.org, caller.user)",
+            fields=("email", "org"),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("a4823acd3500", "80b628024a7a")),
+        ),
+        PolicySpec(
+            "admins invite",
+            "invitations",
+            ("insert", "update"),
+            method="_policy_7_invitations",
+            uses=("org",),
+            condition="is_admin(i.org, caller.user)",
+            fields=("org",),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("80b628024a7a",)),
+        ),
+        PolicySpec(
+            "either side ends an invitation",
+            "invitations",
+            ("read", "delete"),
+            method="_policy_8_invitations",
+            uses=("email", "org"),
+            condition="i.email == caller.user || is_admin(i.org, caller.user)",
+            fields=("email", "org"),
+            of_caller=("user",),
+            tables=("Orgs.members",),
+            clauses=(("user",), ("a4823acd3500", "80b628024a7a")),
+        ),
+    )
+    soma_rules = (
+        RuleSpec(
+            "rule",
+            "an organisation is stored under its id",
+            "99f45919541a",
+            (
+                RulePart(
+                    "_rule_1",
+                    reads=(RuleRead("Orgs.orgs", uses=()), RuleRead("Orgs.orgs", uses=("", "id"))),
+                    over="keys",
+                ),
+            ),
+            enforced=False,
+        ),
+        RuleSpec(
+            "rule",
+            "a member is stored under their key",
+            "7c5070de6049",
+            (
+                RulePart(
+                    "_rule_2",
+                    reads=(
+                        RuleRead("Orgs.members", uses=()),
+                        RuleRead("Orgs.members", uses=("", "email", "org")),
+                    ),
+                    over="keys",
+                ),
+            ),
+            enforced=False,
+        ),
+        RuleSpec(
+            "rule",
+            "the owner is an admin",
+            "69360e02d937",
+            (
+                RulePart(
+                    "_rule_3",
+                    reads=(
+                        RuleRead("Orgs.orgs", uses=()),
+                        RuleRead("Orgs.orgs", uses=("", "owner")),
+                        RuleRead("Orgs.members", rows="any", uses=("role",)),
+                    ),
+                    over="keys",
+                ),
+            ),
+            enforced=False,
+        ),
+        RuleSpec(
+            "foreign key",
+            "members.org -> orgs",
+            "a71081fb65a8",
+            (
+                RulePart(
+                    "_rule_4",
+                    reads=(
+                        RuleRead("Orgs.members", uses=("org",)),
+                        RuleRead("Orgs.orgs", parent=0, via=".org:Int", uses=(), needs_row=True),
+                    ),
+                    over="values",
+                ),
+            ),
+        ),
+        RuleSpec(
+            "foreign key",
+            "members.email -> accounts",
+            "cce5ee625482",
+            (
+                RulePart(
+                    "_rule_5",
+                    reads=(
+                        RuleRead("Orgs.members", uses=("email",)),
+                        RuleRead(
+                            "Accounts.accounts",
+                            parent=0,
+                            via=".email:String",
+                            uses=(),
+                            needs_row=True,
+                        ),
+                    ),
+                    over="values",
+                ),
+            ),
+            cascades=True,
+        ),
+    )
+    soma_handler_facts = {
+        "is_member": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"members": "org"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "is_admin": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"members": "org"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "create_org": {
+            "responses": ("401",),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"accounts": "req.user", "orgs": "", "members": ""},
+            "runs_as": "system",
+        },
+        "my_orgs": {
+            "responses": ("404",),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"members": "req.user", "orgs": ""},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("Orgs.my_orgs"), {}),
+            "grows": True,
+            "straight_line": True,
+            "changes": False,
+        },
+        "team": {
+            "responses": ("404",),
+            "memory_only": True,
+            "affinity": {"orgs": "org", "members": "org", "invitations": "org"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("Orgs.team"), {}),
+            "grows": True,
+            "straight_line": True,
+            "changes": False,
+        },
+        "set_role": {
+            "responses": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"orgs": "org", "members": "org"},
+            "runs_as": "caller",
+        },
+        "remove_member": {
+            "responses": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"orgs": "org", "members": "org"},
+            "runs_as": "caller",
+        },
+        "invite": {
+            "responses": ("404", "409"),
+            "requests": ("req",),
+            "memory_only": True,
+            "runs_as": "caller",
+        },
+        "my_invitations": {
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"invitations": "req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("Orgs.my_invitations"), {}),
+            "grows": True,
+            "straight_line": True,
+            "changes": False,
+        },
+        "accept": {
+            "returns": "Bool",
+            "inferred": True,
+            "responses": ("401", "404", "409"),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"accounts": "req.user", "invitations": "org", "members": "org"},
+            "runs_as": "caller",
+        },
+        "end_invitation": {
+            "responses": ("404",),
+            "memory_only": True,
+            "affinity": {"invitations": "org"},
+            "runs_as": "caller",
+        },
+        "visible_org": {
+            "responses": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"orgs": "id"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_1_orgs": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_2_orgs": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_3_members": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_4_members": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_5_members": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_6_members": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_7_invitations": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_8_invitations": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    def soma_query_policies_of_members(self: Orgs) -> Value:
+        """The read policies of members, as filters — orgs.cell:17"""
+        if (soma_rows := std.current_snapshot()) is not None:
+            return self.soma_query_policies_of_members_straight(soma_rows)
+
+        def _condition(caller: Value, key: Value, m: Value) -> Value:
+            async def _operand() -> Value:
+                return await self.is_member(ops.index(key, 0), ops.entry(caller, "user"))
+
+            return std.Exact(std.Split(_operand, True, False))
+
+        return (std.PolicyFilter(lambda caller: None, [std.Reading(("|key(0):Int",), _condition)]),)
+
+    def soma_query_my_orgs_members(self: Orgs, req: Value) -> Value:
+        """members.values |> filter(m => m.email == req.user) — orgs.cell:64"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.members, "values", self.soma_query_policies_of_members()
+            ).filter(
+                Lambda("m", lambda m: m["email"] == ops.entry(req, "user")),
+                condition=std.Comparison(".email:String", "==", lambda: ops.entry(req, "user")),
+            )
+
+        return std.DirectQuery(
+            self.members.local,
+            "values",
+            _PLANS.shape("filter by email"),
+            lambda: (ops.entry(req, "user"),),
+            _soma_query,
+        )
+
+    def soma_query_team_members(self: Orgs, org: Value) -> Value:
+        """members.values |> filter(m => m.org == org) — orgs.cell:70"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.members, "values", self.soma_query_policies_of_members()
+            ).filter(
+                Lambda("m", lambda m: m["org"] == org),
+                condition=std.Comparison(".org:Int", "==", org),
+            )
+
+        return std.DirectQuery(
+            self.members.local, "values", _PLANS.shape("filter by org"), lambda: (org,), _soma_query
+        )
+
+    def soma_query_policies_of_invitations(self: Orgs) -> Value:
+        """The read policies of invitations, as filters — orgs.cell:23"""
+        if (soma_rows := std.current_snapshot()) is not None:
+            return self.soma_query_policies_of_invitations_straight(soma_rows)
+
+        def _condition(caller: Value, _row_key: Value, i: Value) -> Value:
+            async def _operand() -> Value:
+                return await self.is_admin(i["org"], ops.entry(caller, "user"))
+
+            return std.Exact(
+                std.Junction(
+                    "||",
+                    (
+                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
+                        std.Split(_operand, True, False),
+                    ),
+                )
+            )
+
+        return (
+            std.PolicyFilter(
+                lambda caller: std.Junction(
+                    "||",
+                    (
+                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
+                        None,
+                    ),
+                ),
+                [std.Reading((".org:Int",), _condition)],
+            ),
+        )
+
+    def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
+        """invitations.values |> filter(i => i.org == org) — orgs.cell:71"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.invitations, "values", self.soma_query_policies_of_invitations()
+            ).filter(
+                Lambda("i", lambda i: i["org"] == org),
+                condition=std.Comparison(".org:Int", "==", org),
+            )
+
+        return std.DirectQuery(
+            self.invitations.local,
+            "values",
+            _PLANS.shape("filter by org"),
+            lambda: (org,),
+            _soma_query,
+        )
+
+    def soma_query_my_invitations(self: Orgs, req: Value) -> Value:
+        """invitations.values |> filter(i => i.email == req.user) — orgs.cell:101"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.invitations, "values", self.soma_query_policies_of_invitations()
+            ).filter(
+                Lambda("i", lambda i: i["email"] == ops.entry(req, "user")),
+                condition=std.Comparison(".email:String", "==", lambda: ops.entry(req, "user")),
+            )
+
+        return std.DirectQuery(
+            self.invitations.local,
+            "values",
+            _PLANS.shape("filter by email"),
+            lambda: (ops.entry(req, "user"),),
+            _soma_query,
+        )
+
+    def soma_query_policies_of_members_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
+        """The read policies of members, as filters — orgs.cell:17"""
+        return (
+            std.PolicyFilter(
+                lambda caller: None,
+                [
+                    std.Reading(
+                        ("|key(0):Int",),
+                        lambda caller, key, m: std.Exact(
+                            std.Split(
+                                lambda: self.soma_straight_is_member(
+                                    soma_rows, ops.index(key, 0), ops.entry(caller, "user")
+                                ),
+                                True,
+                                False,
+                            )
+                        ),
+                    )
+                ],
+            ),
+        )
+
+    def soma_query_policies_of_invitations_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
+        """The read policies of invitations, as filters — orgs.cell:23"""
+        return (
+            std.PolicyFilter(
+                lambda caller: std.Junction(
+                    "||",
+                    (
+                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
+                        None,
+                    ),
+                ),
+                [
+                    std.Reading(
+                        (".org:Int",),
+                        lambda caller, _row_key, i: std.Exact(
+                            std.Junction(
+                                "||",
+                                (
+                                    std.Comparison(
+                                        ".email:String", "==", lambda: ops.entry(caller, "user")
+                                    ),
+                                    std.Split(
+                                        lambda: self.soma_straight_is_admin(
+                                            soma_rows, i["org"], ops.entry(caller, "user")
+                                        ),
+                                        True,
+                                        False,
+                                    ),
+                                ),
+                            )
+                        ),
+                    )
+                ],
+            ),
+        )
+
+    async def _rule_1(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(id_: Value) -> Value:
+            o = await self.orgs.get(id_)
+            return o is None or o["id"] == id_
+
+        return await std.all_async(_value, Lambda("id", _step, batched=True))
+
+    async def _rule_2(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(key: Value) -> Value:
+            m = await self.members.get(key)
+            return m is None or ops.eq(key, [m["org"], m["email"]])
+
+        return await std.all_async(_value, Lambda("key", _step, batched=True))
+
+    async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(id_: Value) -> Value:
+            o = await self.orgs.get(id_)
+            return o is None or await self.is_admin(id_, o["owner"])
+
+        return await std.all_async(
+            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_32])
+        )
+
+    async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(orgs_referrer: Value) -> Value:
+            return await self.orgs.has(orgs_referrer["org"])
+
+        return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
+
+    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(accounts_referrer: Value) -> Value:
+            return await self.app.Accounts.accounts.has(accounts_referrer["email"])
+
+        return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
+
+    @handler("_policy_1_orgs", "caller: Request", "id: Int", "o: Org", returns="Bool")
+    async def _policy_1_orgs(self: Orgs, caller: Value, id_: int, o: Org) -> bool:
+        """on _policy_1_orgs(caller: Request, id: Int, o: Org) — orgs.cell:29"""
+        return await self.is_member(id_, ops.entry(caller, "user"))
+
+    @handler("_policy_2_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
+    async def _policy_2_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
+        """on _policy_2_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:31"""
+        return await self.is_admin(o["id"], ops.entry(caller, "user"))
+
+    @handler(
+        "_policy_3_members",
+        "caller: Request",
+        "key: (Int, String)",
+        "m: Membership",
+        returns="Bool",
+    )
+    async def _policy_3_members(self: Orgs, caller: Value, key: list[Value], m: Membership) -> bool:
+        """on _policy_3_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:32"""
+        return await self.is_member(ops.index(key, 0), ops.entry(caller, "user"))
+
+    @handler(
+        "_policy_4_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+    )
+    async def _policy_4_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:34"""
+        _holds = m["email"] == ops.entry(caller, "user")
+        if _holds:
+            _value: Value
+            _subject: Value = await self.invitations.get([m["org"], m["email"]])
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = the_value["role"]
+            _holds = ops.eq(_value, m["role"])
+        return ops.typed(_holds)
+
+    @handler(
+        "_policy_5_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+    )
+    async def _policy_5_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:38"""
+        return await self.is_admin(m["org"], ops.entry(caller, "user"))
+
+    @handler(
+        "_policy_6_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+    )
+    async def _policy_6_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_6_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:39"""
+        return ops.typed(
+            m["email"] == ops.entry(caller, "user")
+            or await self.is_admin(m["org"], ops.entry(caller, "user"))
+        )
+
+    @handler(
+        "_policy_7_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
+    )
+    async def _policy_7_invitations(
+        self: Orgs, caller: Value, _row_key: Value, i: Invitation
+    ) -> bool:
+        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:41"""
+        return await self.is_admin(i["org"], ops.entry(caller, "user"))
+
+    @handler(
+        "_policy_8_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
+    )
+    async def _policy_8_invitations(
+        self: Orgs, caller: Value, _row_key: Value, i: Invitation
+    ) -> bool:
+        """on _policy_8_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:42"""
+        return ops.typed(
+            i["email"] == ops.entry(caller, "user")
+            or await self.is_admin(i["org"], ops.entry(caller, "user"))
+        )
+
+    def soma_straight_is_member(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
+    ) -> Value:
+        return soma_rows[self.members].has([org, user])
+
+    def soma_straight_is_admin(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
+    ) -> Value:
+        _value: Value
+        _subject: Value = soma_rows[self.members].get([org, user])
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["role"]
+        return ops.eq(_value, Variant("Role", "Admin"))
+
+    def soma_straight_my_orgs(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
+        return [
+            self.soma_straight_visible_org(soma_rows, m["org"])
+            for m in preempt.paced(self.soma_query_my_orgs_members(req).run())
+        ]
+
+    def soma_straight_team(self: Orgs, soma_rows: std.Snapshot, org: Value) -> Value:
+        return self.app.codecs.returned(
+            std.with_(
+                self.soma_straight_visible_org(soma_rows, org),
+                "members",
+                self.soma_query_team_members(org).run(),
+                "invitations",
+                self.soma_query_team_invitations(org).run(),
+            ),
+            "Team",
+            "team",
+        )
+
+    def soma_straight_my_invitations(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
+        return self.soma_query_my_invitations(req).run()
+
+    def soma_straight_visible_org(self: Orgs, soma_rows: std.Snapshot, id_: Value) -> Value:
+        _subject: Value = soma_rows[self.orgs].get(id_)
+        the_value = _subject
+        if the_value is None:
+            raise ops.rejected(404, "There is no such organisation.")
+        return the_value
+
+    def soma_straight__policy_1_orgs(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, id_: Value, o: Value
+    ) -> Value:
+        return self.soma_straight_is_member(soma_rows, id_, ops.entry(caller, "user"))
+
+    def soma_straight__policy_3_members(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, key: Value, m: Value
+    ) -> Value:
+        return self.soma_straight_is_member(soma_rows, ops.index(key, 0), ops.entry(caller, "user"))
+
+    def soma_straight__policy_8_invitations(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, _row_key: Value, i: Value
+    ) -> Value:
+        return i["email"] == ops.entry(caller, "user") or self.soma_straight_is_admin(
+            soma_rows, i["org"], ops.entry(caller, "user")
+        )
+
+    def soma_keys_1_32(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
+        soma_keys.row(self.orgs, id_)
+
+    def soma_keys_is_member(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.key(self.members, [org, user])
+
+    def soma_keys_is_admin(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.row(self.members, [org, user])
+
+    def soma_keys_create_org(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, req: Value = None, name: Value = None
+    ) -> None:
+        soma_keys.key(self.app.Accounts.accounts, ops.entry(req, "user"))
+
+    def soma_keys_team(self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+
+    def soma_keys_set_role(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        org: Value = None,
+        email: Value = None,
+        role: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+        soma_keys.row(self.members, [org, email])
+
+    def soma_keys_remove_member(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+        soma_keys.key(self.members, [org, email], deletes=True)
+
+    def soma_keys_invite(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        req: Value = None,
+        org: Value = None,
+        email: Value = None,
+        role: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+        guest: Value = std.lowercase(email)
+        soma_keys.call(self.soma_keys_is_member, org, guest)
+        soma_keys.row(self.invitations, [org, guest])
+
+    def soma_keys_accept(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, req: Value = None, org: Value = None
+    ) -> None:
+        soma_keys.key(self.app.Accounts.accounts, ops.entry(req, "user"))
+        soma_keys.row(self.invitations, [org, ops.entry(req, "user")])
+        soma_keys.call(self.soma_keys_is_member, org, ops.entry(req, "user"))
+        soma_keys.row(self.members, [org, ops.entry(req, "user")])
+        soma_keys.key(self.invitations, [org, ops.entry(req, "user")], deletes=True)
+
+    def soma_keys_end_invitation(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.key(self.invitations, [org, std.lowercase(email)], deletes=True)
+
+    def soma_keys_visible_org(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.orgs, id_)
+
+    def soma_keys__policy_1_orgs(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        id_: Value = None,
+        o: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_member, id_, ops.entry(caller, "user"))
+
+    def soma_keys__policy_2_orgs(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        o: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, o["id"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_3_members(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        key: Value = None,
+        m: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_member, ops.index(key, 0), ops.entry(caller, "user"))
+
+    def soma_keys__policy_4_members(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        m: Value = None,
+    ) -> None:
+        soma_keys.row(self.invitations, [m["org"], m["email"]])
+
+    def soma_keys__policy_5_members(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        m: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, m["org"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_6_members(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        m: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, m["org"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_7_invitations(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        i: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_8_invitations(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        i: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))

@@ -1,0 +1,89 @@
+"""The program: all cells of main.cell."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from ._somart import App as BaseApp
+from ._somart import (
+    Exposure,
+    ManifestSpec,
+    ProgramSpec,
+    ServeSpec,
+    SettingSpec,
+    SourceMap,
+    StorageFacts,
+    read_constants,
+)
+from .accounts import Accounts
+from .mail import Mail
+from .notes import Notes
+from .orgs import Orgs
+
+
+class App(BaseApp):
+    """The running program; handlers reach other cells through it."""
+
+    Notes: Notes
+    Orgs: Orgs
+    Accounts: Accounts
+    Mail: Mail
+
+
+def _source_map() -> SourceMap:
+    """Load the map from lines of these modules to lines of the Soma source beside them."""
+    root = Path(__file__).parent
+    table = root / "source_map.json"
+    if not table.exists():
+        return SourceMap()
+    data = json.loads(table.read_text("utf-8"))
+    return SourceMap(
+        lines={name: [tuple(row) for row in rows] for name, rows in data["lines"].items()},
+        sources={name: (root / name).read_text("utf-8") for name in data["sources"]},
+        root=str(root),
+        stages={name: [tuple(row) for row in rows] for name, rows in data["stages"].items()},
+    )
+
+
+_SCHEMA = read_constants(globals(), "_schema.json")
+
+PROGRAM = ProgramSpec(
+    name="app",
+    cells=(Notes, Orgs, Accounts, Mail),
+    manifest=ManifestSpec(name="app", version="0.1.0", serve=ServeSpec(frontend="web")),
+    source_map=_source_map(),
+    variants=_SCHEMA["variants"],
+    records=_SCHEMA["records"],
+    decimals=_SCHEMA["decimals"],
+    storage=StorageFacts(**_SCHEMA["storage"]),
+    comments={
+        "Orgs.create_org": "The founder is not a member yet, so no policy could allow these writes.",
+        "Orgs.invite": "Addresses are confirmed, so an invitation needs no token: it waits for its user to log in.",
+        "Accounts.request_link": "This serves both a sign-up and a reset, so the response does not reveal who has an account.",
+        "Accounts.login": "A stranger's guesses reach the first limit long before they can lock the user out.",
+        "_soma_settings": "The addresses of those who may see and edit all data at /__soma/data, separated by commas.",
+    },
+    edition="2028",
+    exposure=Exposure(no_broadcast=True, dashboard_token=True),
+    has_external_calls=True,
+    isolates_tests=True,
+    strict_job_status=True,
+    unique_per_handler=True,
+    needs_start_hook=True,
+    file_links=(
+        ({"orgs": (1,)}, "", {}),
+        ({"accounts": (2,), "mail": (3,)}, "", {}),
+        ({"mail": (3,)}, "", {}),
+        ({}, "", {}),
+    ),
+    settings=(
+        SettingSpec(name="OPERATORS", type="List<String>", default=("json", "[]")),
+        SettingSpec(name="SITE_URL", type="String", default=("string", "http://localhost:8080")),
+        SettingSpec(name="MAIL_URL", type="String", default=("string", "")),
+        SettingSpec(name="MAIL_KEY", type="String?", secret=True),
+        SettingSpec(name="MAIL_FROM", type="String", default=("string", "hello@example.com")),
+    ),
+    package=__package__,
+    app_class=App,
+)

@@ -1,0 +1,21 @@
+"""Fixtures for app: `pytest_plugins = ["app.testing"]` in conftest.py."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from . import PROGRAM
+from ._somart.testing import TestApp, TestClock
+
+__all__ = ["TestApp", "TestClock", "soma_app"]
+
+
+@pytest.fixture
+def soma_app(tmp_path: Path) -> Iterator[TestApp]:
+    """Yield the running program, with an empty data directory and a frozen clock.
+
+    `soma_app.clock.move(hours=1)` advances the clock.
+    """
+    with TestApp(PROGRAM, tmp_path / "soma_data") as app:
+        yield app
