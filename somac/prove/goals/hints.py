@@ -8,7 +8,7 @@ from ...frontend.program import Program
 from ...frontend.source import Span
 from ..invariants.descriptions import Model, RulePrinter, describe_failure
 from ..invariants.properties import KEY, Property
-from ..invariants.queries import GOAL, Fact, GroundQuery, Query
+from ..invariants.queries import GOAL, Fact, GroundQuery, InductionQuery
 from ..memory_model.tables import Table
 from ..results import Obstacle
 from ..smt import terms as t
@@ -21,7 +21,7 @@ from ..symbolic.steps import Step
 def explain(
     rule: Property,
     step: Step,
-    query: Query,
+    query: InductionQuery,
     ground: GroundQuery,
     solver: Solver,
     tables: Mapping[str, Table],

@@ -20,7 +20,7 @@ from ..invariants.induction import FAILURES, Duty, Induction, Lemma
 from ..invariants.lemmas import Lemmas, NewSolver
 from ..invariants.loop_facts import exit_facts, tally_facts
 from ..invariants.properties import Property
-from ..invariants.queries import Fact, GroundQuery, Query, Statement, bits
+from ..invariants.queries import Fact, GroundQuery, InductionQuery, Statement, bits
 from ..invariants.relations import Relations
 from ..invariants.row_facts import unique_facts
 from ..limits import (
@@ -272,7 +272,7 @@ class Prover:
         """Prove a property by induction, together with as many of the other facts as hold."""
         facts, outcome = [replace(_fact(prop), waived=frozenset(waived)), *others], Outcome()
 
-        def refuted(step: Step, query: Query, ground: GroundQuery) -> None:
+        def refuted(step: Step, query: InductionQuery, ground: GroundQuery) -> None:
             outcome.obstacle = Obstacle("induction", f"it may not hold after `{step.name}`")
             if self._explains:
                 outcome.obstacle = explain(prop, step, query, ground, solver, self._tables)

@@ -11,7 +11,7 @@ from ..memory_model.tables import Table
 from ..smt.solver import Solver, SolverError
 from ..symbolic.execution import Obligation
 from ..symbolic.steps import Step
-from .queries import Fact, GroundQuery, Instance, Query, bits, mask_of
+from .queries import Fact, GroundQuery, InductionQuery, Instance, bits, mask_of
 
 Lemma = tuple[int, ...]
 """The indexes of one or two facts that never hold together."""
@@ -60,7 +60,7 @@ def _having(lemmas: Iterable[Lemma], mask: int) -> list[Lemma]:
     return [lemma for lemma in lemmas if mask >> lemma[0] & 1 or mask >> lemma[-1] & 1]
 
 
-def _goals(lemmas: Iterable[Lemma], query: Query) -> list[Lemma]:
+def _goals(lemmas: Iterable[Lemma], query: InductionQuery) -> list[Lemma]:
     return _having(_having(lemmas, query.changed), query.concerned)
 
 
@@ -105,19 +105,19 @@ class Induction:
     ) -> None:
         self._solver, self._facts = solver, facts
         queries = (
-            (step, Query(obligation, facts, tables, step.is_transaction))
+            (step, InductionQuery(obligation, facts, tables, step.is_transaction))
             for step, obligation in _concerning(duties, facts)
         )
         self._steps = {query: step for step, query in queries if query.changed}
-        self._checked: dict[Query, int] = {}  # the facts that occur in each
-        self._spent: Counter[Query] = Counter()
+        self._checked: dict[InductionQuery, int] = {}  # the facts that occur in each
+        self._spent: Counter[InductionQuery] = Counter()
         self._is_search = any(fact.rule is None and not (fact.home or fact.loop) for fact in facts)
         homes = (tables[fact.home].kind for fact in facts if fact.home and not fact.is_given)
         self._limit = max(STEP_RESOURCES, STATE_FACT_RESOURCES * list(homes).count("machine"))
         self._counted = solver.spent
         self.candidates = Candidates(facts)
 
-    def proves(self, refuted: Callable[[Step, Query, GroundQuery], None]) -> bool:
+    def proves(self, refuted: Callable[[Step, InductionQuery, GroundQuery], None]) -> bool:
         """Drop candidates until they are inductive, and return whether the goal is among them.
 
         If not, `refuted` is called while the solver has the counterexample.
@@ -137,9 +137,9 @@ class Induction:
                 self.candidates.refute(query.changed, query.concerned)
         return [self._facts[at] for at in bits(self.candidates.never)]
 
-    def _until_stable(self) -> Iterator[Query]:
+    def _until_stable(self) -> Iterator[InductionQuery]:
         """Yield each query again and again, until no candidate that it assumes has been dropped."""
-        assumed: dict[Query, list[Lemma]] = {}
+        assumed: dict[InductionQuery, list[Lemma]] = {}
         quiet, lemmas = 0, self.candidates.lemmas()
         for query in cycle(self._steps):
             dropped = set(assumed.get(query, ())).difference(lemmas)
@@ -153,7 +153,7 @@ class Induction:
             if quiet == len(self._steps):
                 return
 
-    def _filter(self, query: Query, needs_goal: bool) -> bool:
+    def _filter(self, query: InductionQuery, needs_goal: bool) -> bool:
         """Drop the candidates that a step breaks. Return False at once if that is a needed goal."""
         if not _goals(self.candidates.lemmas(), query):
             return True
@@ -172,7 +172,7 @@ class Induction:
             self.candidates.refute(true, query.concerned)
         return True
 
-    def _counterexamples(self, query: Query, needs_goal: bool) -> list[int] | None:
+    def _counterexamples(self, query: InductionQuery, needs_goal: bool) -> list[int] | None:
         """Do the work of `_filter`. Return the facts in the query, then those of each bad state."""
         lemmas, ground = self.candidates.lemmas(), query.ground
         goals, names, states = _goals(lemmas, query), ground.goal.names, []
@@ -187,11 +187,13 @@ class Induction:
             goals = _goals(self.candidates.lemmas(), query)
         return [ground.facts, *states]
 
-    def _charge(self, query: Query) -> None:
+    def _charge(self, query: InductionQuery) -> None:
         self._spent[query] += self._solver.spent - self._counted
         self._counted = self._solver.spent
 
-    def _is_satisfiable(self, query: Query, formula: str, assuming: Sequence[str] = ()) -> bool:
+    def _is_satisfiable(
+        self, query: InductionQuery, formula: str, assuming: Sequence[str] = ()
+    ) -> bool:
         try:
             outcome = self._solver.check(formula, assuming)
         finally:
@@ -235,7 +237,7 @@ class Induction:
                 known += others
         return known
 
-    def _core(self, query: Query, broken: str, flags: list[str]) -> list[str]:
+    def _core(self, query: InductionQuery, broken: str, flags: list[str]) -> list[str]:
         """Return a minimal set of flags that refutes a formula. Stored data must satisfy each."""
         if not self._is_satisfiable(query, broken):
             return []

@@ -147,7 +147,7 @@ class GroundQuery:
         return mask_of({at for one in (*self.assumed, self.goal) for at in one.names})
 
 
-class Query:
+class InductionQuery:
     """An obligation for some facts. `changed` are those that the step may change.
 
     `ground` is about the `live` facts.

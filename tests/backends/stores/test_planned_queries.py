@@ -21,7 +21,7 @@ from tests.system.simulation.random_pipelines import (
     FORMS,
     REPORTS,
     WORDS,
-    Query,
+    RandomQuery,
     program_text,
 )
 
@@ -32,7 +32,7 @@ DIALECTS = [("2027", "String"), ("2028", "Int"), ("2028", "String")]
 
 
 def compare_with_naive(host, rng, dialect, scale, count, has_indexes=True):
-    queries = [Query(rng, REPORTS if at % 3 == 2 else ENDS) for at in range(count)]
+    queries = [RandomQuery(rng, REPORTS if at % 3 == 2 else ENDS) for at in range(count)]
     texts = [one.handlers(f"q{at}", rng.choice(FORMS)) for at, one in enumerate(queries)]
     naive = [one.handlers(f"naive{at}", "naive") for at, one in enumerate(queries)]
     program = loaded(program_text(texts + naive, dialect[1], scale), dialect[0])
@@ -120,7 +120,7 @@ def test_queries_scan_while_their_indexes_are_unusable(monkeypatch):
 @pytest.mark.parametrize(("edition", "key"), DIALECTS[:2])
 def test_extracting_a_let_or_a_helper_keeps_the_plan(edition, key):
     rng = Random(SEED + edition)
-    queries = [Query(rng) for _ in range(40)]
+    queries = [RandomQuery(rng) for _ in range(40)]
 
     def planned(form):
         handlers = [one.handlers(f"q{at}", form) for at, one in enumerate(queries)]

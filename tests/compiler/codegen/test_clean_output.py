@@ -21,7 +21,7 @@ from somac.codegen.package import format_module
 from somac.load import load
 from somac.manifest import Manifest
 from tests.support.paths import ROOT, TESTS
-from tests.system.simulation.random_pipelines import FORMS, Query, program_text
+from tests.system.simulation.random_pipelines import FORMS, RandomQuery, program_text
 
 CASES = TESTS / "system" / "conformance" / "cases"
 EVERY = 7  # sampling interval; cases are sorted by area, so every area is covered
@@ -51,7 +51,7 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
         written += write_package(path, folder / name)
     for edition, key in (("2027", "String"), ("2028", "Int")):
         rng, source = Random(edition), tmp_path_factory.mktemp("queries") / "app.cell"
-        handlers = [Query(rng).handlers(f"q{at}", rng.choice(FORMS)) for at in range(50)]
+        handlers = [RandomQuery(rng).handlers(f"q{at}", rng.choice(FORMS)) for at in range(50)]
         source.write_text(program_text(handlers, key), "utf-8")
         source.with_name("soma.toml").write_text(f'edition = "{edition}"', "utf-8")
         assert write_package(source, folder / f"p_queries_{edition}")

@@ -68,7 +68,7 @@ LOOPS = [
 ]
 
 
-class Query:
+class RandomQuery:
     """A random pipeline, which ends in a builtin or in a loop."""
 
     def __init__(self, rng: Random, ends: str = ENDS):
