@@ -14,8 +14,9 @@ from hypothesis.internal.conjecture import providers
 from tests.support.own_network import own_network
 from tests.support.paths import TESTS
 from tests.support.postgres import database_url, postgres_server, shard_urls
+from tests.support.script_command import script_soma
 
-__all__ = ["database_url", "own_network", "postgres_server", "shard_urls"]
+__all__ = ["database_url", "own_network", "postgres_server", "script_soma", "shard_urls"]
 
 pytest_plugins = [
     "tests.support.browser",

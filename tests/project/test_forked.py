@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.support import forked
+from tests.support.script_command import INSTALLED
 
 pytestmark = pytest.mark.slow
 
@@ -51,3 +52,13 @@ def test_a_setting_of_the_interpreter_gets_a_fresh_one():
     command = [sys.executable, "-c", "print(__debug__)"]
     done = forked.run(command, env=os.environ | {"PYTHONOPTIMIZE": "1"}, capture_output=True)
     assert done.stdout == b"False\n"
+
+
+@pytest.mark.parametrize("arguments", ["fmt -", "check missing.cell", "nonsense", "serve --help"])
+def test_the_command_for_scripts_behaves_like_the_installed_one(arguments, script_soma, tmp_path):
+    def outcome(executable):
+        command = [executable, *arguments.split()]
+        done = subprocess.run(command, cwd=tmp_path, input=b"cell A{}", capture_output=True)
+        return done.returncode, done.stdout, done.stderr
+
+    assert outcome(script_soma) == outcome(INSTALLED)

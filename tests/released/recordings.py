@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-SOMA = Path(sys.executable).with_name("soma")
 RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 VERSIONS = {"preview": HERE} | {name: HERE / f"v{name}" for name in RELEASES}
 CASE_SECONDS = 300
@@ -19,10 +18,10 @@ PROGRAMS = [
 ]
 
 
-def succeeds(folder: Path, *command: str | Path) -> None:
+def succeeds(soma: Path, folder: Path, *command: str | Path) -> None:
     """Ends the script, and by its trap the servers that it has started, when it takes too long."""
     # For `make`, PYTHON names the interpreter from which the venv is made, which has no packages.
-    variables = {"SOMA": str(SOMA), "PYTHON": sys.executable, "TMPDIR": str(folder)}
+    variables = {"SOMA": str(soma), "PYTHON": sys.executable, "TMPDIR": str(folder)}
     script = subprocess.Popen(
         command,
         env={**os.environ, **variables},

@@ -36,23 +36,27 @@ def with_requirements(case):
 @pytest.mark.parametrize(
     ("version", "stage"), list(map(with_requirements, ci_keeps(STAGES, *STAGES_IN_CI)))
 )
-def test_released_data_opens_completely(version: str, stage: str, tmp_path: Path) -> None:
-    succeeds(tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
+def test_released_data_opens_completely(
+    version: str, stage: str, tmp_path: Path, script_soma: Path
+) -> None:
+    succeeds(script_soma, tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
 
 
 @pytest.mark.slow
-def test_the_first_release_draws_ids_again_after_a_rollback(tmp_path: Path) -> None:
+def test_the_first_release_draws_ids_again_after_a_rollback(
+    tmp_path: Path, script_soma: Path
+) -> None:
     """The first stage upgrades all three nodes, and the second rolls two of them back."""
     script = Path(__file__).parent / "data" / "open-released.sh"
-    succeeds(tmp_path, script, "three-stopped", "three-mixed")
+    succeeds(script_soma, tmp_path, script, "three-stopped", "three-mixed")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *PROGRAMS_IN_CI))
 def test_released_programs_print_the_recorded_output(
-    version: str, program: str, tmp_path: Path
+    version: str, program: str, tmp_path: Path, script_soma: Path
 ) -> None:
-    succeeds(tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
+    succeeds(script_soma, tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
 
 
 def test_all_recordings_are_collected() -> None:

@@ -40,8 +40,9 @@ def is_there(line: str, now: set[str]) -> bool:
 @pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
 def test_the_released_surface_is_intact(
-    part: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    part: str, tmp_path: Path, script_soma: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("tests.released.surface.SOMA", str(script_soma))
     monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     folder = tmp_path / part

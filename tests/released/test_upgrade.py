@@ -143,7 +143,9 @@ def test_an_example_keeps_its_results_and_rows(example, upgrades, tmp_path):
 
 
 @pytest.mark.parametrize(("version", "program"), ci_keeps(OF_OLDER_EDITIONS, *IN_CI))
-def test_a_released_program_keeps_its_recorded_output(version, program, upgrades, tmp_path):
+def test_a_released_program_keeps_its_recorded_output(
+    version, program, upgrades, tmp_path, script_soma
+):
     source, project = VERSIONS[version] / "programs" / program, tmp_path / "project"
     main, name = (
         project / (program if version == "preview" else "app.cell"),
@@ -166,4 +168,6 @@ def test_a_released_program_keeps_its_recorded_output(version, program, upgrades
             recording = recording.replace(old, new)
         main.with_suffix(".out").write_text(recording, "utf-8")
     if upgrades(name, main) and name not in OTHER_RECORDING:
-        succeeds(tmp_path, "env", f"UPGRADED={project}", source.parent / "run.sh", program)
+        succeeds(
+            script_soma, tmp_path, "env", f"UPGRADED={project}", source.parent / "run.sh", program
+        )

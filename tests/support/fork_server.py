@@ -63,7 +63,7 @@ def adopt_streams(streams):
         os.dup2(streams[number], number)
         os.close(streams[number])
         old = getattr(sys, name)
-        buffering = 1 if name == "stderr" else -1
+        buffering = 1 if name == "stderr" or old.write_through else -1  # as with PYTHONUNBUFFERED
         new = os.fdopen(number, old.mode, buffering, old.encoding, old.errors, "\n", closefd=False)
         setattr(sys, name, new)
         setattr(sys, f"__{name}__", new)
