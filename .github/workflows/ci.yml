@@ -67,7 +67,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run test test-slow SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: .ci/run test TESTS=tests SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
 
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

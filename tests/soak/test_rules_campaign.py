@@ -3,10 +3,11 @@
 import pytest
 
 from tests.soak.rules_campaign import disagreement
+from tests.support.soak_cases import ci_keeps
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", range(0, 40, 20))
+@pytest.mark.parametrize("start", ci_keeps([0, 20], 0))
 def test_the_explorer_agrees_with_exhaustive_runs(start: int) -> None:
     found = [disagreement(seed) for seed in range(start, start + 20)]
     assert not [said for said in found if said]

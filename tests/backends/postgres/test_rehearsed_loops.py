@@ -19,6 +19,7 @@ from somart.core.txn.transaction import Transaction
 from somart.postgres.store.reads.reader import PostgresPreview
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.backends.postgres.writing_loops import depot, random_loop
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 
@@ -249,7 +250,7 @@ def observe(server, databases, seed, capsys, reads_ahead):
     return seen, costs
 
 
-@pytest.mark.parametrize(("databases", "seed"), [(1, 1), (1, 2), (3, 3)])
+@pytest.mark.parametrize(("databases", "seed"), ci_keeps([(1, 1), (1, 2), (3, 3)], (1, 1), (3, 3)))
 def test_reading_ahead_changes_only_the_round_trips(postgres_server, capsys, databases, seed):
     expected, sequential = observe(postgres_server, databases, seed, capsys, reads_ahead=False)
     seen, costs = observe(postgres_server, databases, seed, capsys, reads_ahead=True)

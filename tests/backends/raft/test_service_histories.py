@@ -7,13 +7,14 @@ import pytest
 from somart.sim.history_file import read_history, write_history
 from tests.backends.raft.fault_plan import LEASES, examine
 from tests.backends.raft.power_loss import lose_power
+from tests.support.soak_cases import ci_keeps
 from tests.system.simulation.history_checker import find_history_violations
 
 SEEDS = 50
 POWER_LOSSES = 30
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", ci_keeps(range(SEEDS), *range(15)))
 @pytest.mark.slow
 def test_client_histories_are_linearizable(seed: int) -> None:
     assert examine(seed).answered > 10

@@ -26,6 +26,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from tests.compiler.verify.machine_mutants import NAMES, Arrows, mutants, original
 from tests.compiler.verify.verify_reference import holds_in
 from tests.support.programs import compile_program, load_program
+from tests.support.soak_cases import ci_keeps
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 
@@ -183,7 +184,7 @@ def manifests(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", ci_keeps(NAMES, "chat", "inventory", "jobqueue"))
 def test_verdicts_on_mutants_match_execution(name: str) -> None:
     machine = original(name)
     life = MachineGraph(machine)

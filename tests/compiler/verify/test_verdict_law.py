@@ -26,6 +26,7 @@ from tests.compiler.verify.verdict_programs import generate
 from tests.compiler.verify.verdict_requests import RequestTrial, generate_with_requests
 from tests.compiler.verify.verdict_trial import Trial
 from tests.compiler.verify.verdict_user_programs import NOBODY, generate_with_users
+from tests.support.soak_cases import ci_keeps
 
 pytestmark = pytest.mark.slow
 
@@ -137,7 +138,7 @@ FIRST_SEEDS = {
 
 
 @pytest.mark.parametrize("generator", [generate, generate_with_users])
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", ci_keeps(range(10), *range(4)))
 def test_no_run_contradicts_a_verdict(seed, generator):
     trial = Trial(seed, generator)
     assert not trial.contradictions, trial.sample.text()

@@ -22,22 +22,23 @@ def test_a_failure_stores_nothing_and_a_success_everything():
     assert EntryPointTrial(5).effects()["request"] == "[true, false, true, false]"
 
 
-@pytest.mark.parametrize("form", GENERIC_FORMS)
-@pytest.mark.parametrize("seed", range(len(TYPES)))
+def seeds_in(forms):
+    """Yield the seed of each type with each form.
+
+    CI runs every form with two types, and every type in one form. `make soak` runs the other pairs.
+    """
+    for seed, name in enumerate(TYPES):
+        for position, form in enumerate(forms):
+            in_ci = name in ("String", "DateTime") or position == seed % len(forms)
+            yield pytest.param(seed, form, marks=[] if in_ci else [pytest.mark.soak])
+
+
+@pytest.mark.parametrize(("seed", "form"), list(seeds_in(GENERIC_FORMS)))
 def test_after_soma_fix_a_generic_helper_has_the_same_result_and_no_warning(seed, form):
     assert generic_trial(seed).mismatch(form) == ""
 
 
-def hiding_cases():
-    """Yield each type in each form. The slowest forms run with most types only in `make soak`."""
-    for seed, name in enumerate(TYPES):
-        for form in FORMS | LIMIT_FORMS:
-            is_slow = form in ("untyped slot", "untyped field", "nested loops")
-            is_soak = is_slow and name not in ("String", "DateTime")
-            yield pytest.param(seed, form, marks=[pytest.mark.soak] if is_soak else [])
-
-
-@pytest.mark.parametrize(("seed", "form"), list(hiding_cases()))
+@pytest.mark.parametrize(("seed", "form"), list(seeds_in(FORMS | LIMIT_FORMS)))
 def test_hiding_a_type_changes_no_result_unless_check_reports_it(seed, form):
     assert generic_trial(seed).mismatch(form) == ""
 
