@@ -18,7 +18,7 @@ from urllib.request import urlopen
 
 import psycopg
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PostgresServer
 
 TEAMS = 400
@@ -76,15 +76,15 @@ def copy(folder: Path, url: str) -> tuple[float, int]:
     return seconds, server
 
 
-def start(folder: Path, url: str, routes: str = "") -> NodeProcess:
+def start(folder: Path, url: str, routes: str = "") -> ServedNode:
     (folder / "app.cell").write_text(f"{PROGRAM}{routes}}}")
-    return NodeProcess(folder, "node", url, program=folder / "app.cell")
+    return ServedNode(folder, "node", url, program=folder / "app.cell")
 
 
 def soma_import(folder: Path, url: str, server: int, rows: int) -> tuple[float, str]:
     """Return the CPU time of the import, and its parts."""
     with start(folder, url) as node:
-        node.ready().call("found", size=TEAMS)
+        node.wait_ready().call("found", size=TEAMS)
         before = cpu_seconds(server), cpu_seconds(node.process.pid)
         words = ["import", node.address, str(folder / "users.csv"), "--database", url]
         client = os.posix_spawn(sys.executable, [sys.executable, "-m", "somac", *words], os.environ)

@@ -12,7 +12,6 @@ import json
 import math
 import random
 import shutil
-import subprocess
 import tempfile
 import threading
 import time
@@ -22,6 +21,7 @@ from pathlib import Path
 
 from tests.soak.deploy_programs import CHANGES, CUSTOMERS, Shop
 from tests.support.commands import SOMA, run_soma
+from tests.support.nodes import Node
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
@@ -47,16 +47,18 @@ def request(port, path, body=None):
     return response.status, result.get("result", result) if isinstance(result, dict) else result
 
 
-class Node:
+class BalancedNode(Node):
+    """A node with what the load balancer knows about it."""
+
     def __init__(self, command, port, folder):
-        self.port, self.log = port, folder / f"{time.time():.0f}-{port}.log"
-        self.is_ready, self.calls = False, set()
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
+        super().__init__(command, f"n{port}", folder / f"{time.time():.0f}-{port}.log", cwd=folder)
+        self.port = port
+        self.gets_traffic = False
+        self.calls = set()
 
     def serves(self):
-        assert self.process.poll() is None, self.log.read_text()[-2000:]
-        return self.is_ready
+        assert self.is_running(), self.log[-2000:]
+        return self.gets_traffic
 
 
 class Load:
@@ -70,7 +72,7 @@ class Load:
     def probe(self):
         while not self.stopped.wait(0.3):
             for node in list(self.nodes):
-                node.is_ready = request(node.port, "/__soma/ready")[0] == 200
+                node.gets_traffic = request(node.port, "/__soma/ready")[0] == 200
 
     def remove(self, node):
         with self.lock:
@@ -82,7 +84,7 @@ class Load:
         began, status, result = time.time(), 0, "no node is ready"
         with self.lock:
             self.requests += 1
-            ready = [node for node in self.nodes if node.is_ready]
+            ready = [node for node in self.nodes if node.gets_traffic]
             if node := ready and random.choice(ready):
                 node.calls.add(threading.get_ident())
         if node:
@@ -162,16 +164,14 @@ class Campaign:
         seeds = [f"--join=127.0.0.1:{node.port}" for node in self.load.nodes[:1]]
         storage = self.databases or [f"--data=data{port}", f"--node-id=n{port}", *seeds]
         grace = ["env", f"SOMA_COMPLETE_AFTER={self.grace}"]
-        node = Node([*grace, *command, f"--port={port}", *storage], port, self.folder)
-        self.stack.callback(node.process.wait)
-        self.stack.callback(node.process.kill)
+        node = BalancedNode([*grace, *command, f"--port={port}", *storage], port, self.folder)
+        self.stack.callback(node.kill)
         self.load.nodes.append(node)
         return node
 
     def stop(self, node):
         self.load.remove(node)
-        node.process.terminate()
-        node.process.wait(120)
+        node.stop(120)
 
     def replace(self, old, command):
         """Replace a node: a Raft member in place, and another by starting its successor first."""
@@ -200,7 +200,7 @@ class Campaign:
         if old := not self.server and self.rng.choice(self.load.nodes):
             self.stop(old)
         canary = self.start(command, old and old.port)
-        wait_until(lambda: "is broken" in canary.log.read_text(), "its init fails", PATIENCE)
+        wait_until(lambda: "is broken" in canary.log, "its init fails", PATIENCE)
         self.serve_a_while()
         if self.server:
             canary.process.kill()

@@ -17,9 +17,9 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from somart.core.txn.slots.file_store import CHUNK_BYTES, CHUNKS
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support import forked
 from tests.support.commands import SOMA
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
 
@@ -71,9 +71,9 @@ class Campaign:
     def _start(self):
         options = () if self._url else ("--data", "data")
         program = self._folder / "app.cell"
-        self._node = NodeProcess(self._folder, "node", self._url, *options, program=program)
+        self._node = ServedNode(self._folder, "node", self._url, *options, program=program)
         self._stack.callback(self._node.kill)
-        self._node.ready()
+        self._node.wait_ready()
 
     def _send(self, method, path, body=None):
         """Return the status of a response, and the digest of its body."""
@@ -127,7 +127,7 @@ class Campaign:
 
     def _chunks(self):
         node = self._node
-        source = self._url or "127.0.0.1:" + node.wait_for_log(r"bus: listening on \S*:(\d+)")[1]
+        source = self._url or node.bus
         command = [*SOMA, "backup", source, "-o", "backup"]
         forked.run(command, cwd=node.directory, check=True, stdout=subprocess.DEVNULL)
         with (node.directory / "backup").open("rb") as backup:

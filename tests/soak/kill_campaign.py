@@ -28,8 +28,8 @@ from tests.backends.cluster.index_probe import (
     restore_backup,
     with_probes,
 )
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
 from tests.support.programs import build_package

@@ -24,7 +24,7 @@ from pathlib import Path
 
 import somart
 from somart.core.http.auth.api_keys import add_to_file, new_key
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.commands import SOMA
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
@@ -127,7 +127,7 @@ def restart(node, how):
     first_job = time.monotonic() - began
     for page in ("state", "metrics"):
         node.get(f"/__soma/{page}")
-    listing = [*SOMA, "calls", "list", f"{node.address}:{node.port}"]
+    listing = [*SOMA, "calls", "list", node.address]
     subprocess.run(listing, check=True, stdout=subprocess.DEVNULL)  # here it would delay the prober
     prober.over.wait(OBSERVED_SECONDS)
     assert prober.is_alive(), "a health check has failed"

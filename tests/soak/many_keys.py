@@ -15,7 +15,6 @@ import random
 import shutil
 import sqlite3
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
@@ -28,6 +27,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.commands import SOMA
+from tests.support.nodes import Node
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -76,33 +76,20 @@ class Line:
         self._connection.close()
 
 
-class Node:
+class MeasuredNode(Node):
     """One node, served from source."""
 
-    def __init__(self, folder: Path, name: str, seed: Node | None) -> None:
-        self.name, self.port, self.data = name, free_port(), folder / name
+    patience = PATIENCE_SECONDS
+
+    def __init__(self, folder: Path, name: str, seed: MeasuredNode | None) -> None:
+        self.port = free_port()
+        self.data = folder / name
         words = ["-p", str(self.port), "--data", str(self.data), "--node-id", name, "--quiet"]
         if seed is not None:
             words += ["--join", f"127.0.0.1:{seed.port + BUS_ABOVE_HTTP}"]
         command = [*SOMA, "serve", str(folder / "big.cell"), *words]
-        with (folder / f"{name}.log").open("wb") as log:
-            self.process = subprocess.Popen(command, stderr=log)
-        self.line = Line(self.port)
-
-    def ready(self) -> bool:
-        if self.process.poll() is not None:
-            raise SystemExit(f"{self.name} has ended")
-        try:
-            return self.line.ask("/__soma/ready")[0] == 200
-        except OSError:
-            return False
-        finally:
-            self.line.close()
-
-    def status(self) -> dict[str, Any]:
-        found: dict[str, Any] = self.line.ask("/__soma/cluster")[1]
-        self.line.close()
-        return found
+        super().__init__(command, name, folder / f"{name}.log")
+        self.connection = Line(self.port)
 
     def keys(self) -> int:
         """The rows of the slot on this node's disk, once it has stopped."""
@@ -119,10 +106,6 @@ class Node:
         disk = sum(file.stat().st_size for file in self.data.glob("*")) / 2**20
         return f"{self.name}: {disk:.0f} MiB on disk, RSS {now:.0f} MiB, at most {most:.0f} MiB"
 
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait(PATIENCE_SECONDS)
-
 
 wait_patiently = partial(wait_until, seconds=WAIT_SECONDS, pause=1)
 
@@ -130,7 +113,7 @@ wait_patiently = partial(wait_until, seconds=WAIT_SECONDS, pause=1)
 class Client(threading.Thread, ABC):
     """Sends requests to random nodes until it is stopped."""
 
-    def __init__(self, nodes: list[Node], seed: int) -> None:
+    def __init__(self, nodes: list[MeasuredNode], seed: int) -> None:
         super().__init__(daemon=True)
         self.nodes, self.choose = nodes, random.Random(seed)
         self.times: list[float] = []
@@ -148,10 +131,10 @@ class Client(threading.Thread, ABC):
                 self.wrong.append(f"{node.name}: {error}")
 
     @abstractmethod
-    def once(self, node: Node) -> None:
+    def once(self, node: MeasuredNode) -> None:
         """One request. Raises OSError when all is not as it should be."""
 
-    def ask(self, node: Node, path: str, body: Any = None) -> Any:
+    def ask(self, node: MeasuredNode, path: str, body: Any = None) -> Any:
         """The result, timed; None where the node wants to be asked again."""
         line = self._lines.setdefault(node.name, Line(node.port))
         begin = time.monotonic()
@@ -174,11 +157,11 @@ class Client(threading.Thread, ABC):
 class Reader(Client):
     """Reads what was there before."""
 
-    def __init__(self, nodes: list[Node], seed: int, keys: int) -> None:
+    def __init__(self, nodes: list[MeasuredNode], seed: int, keys: int) -> None:
         super().__init__(nodes, seed)
         self.keys = keys
 
-    def once(self, node: Node) -> None:
+    def once(self, node: MeasuredNode) -> None:
         number = self.choose.randrange(self.keys)
         found = self.ask(node, f"/look/key{number}")
         if found not in (None, f"value{number}"):
@@ -188,12 +171,12 @@ class Reader(Client):
 class Writer(Client):
     """Writes keys of its own, some again and again."""
 
-    def __init__(self, nodes: list[Node], seed: int) -> None:
+    def __init__(self, nodes: list[MeasuredNode], seed: int) -> None:
         super().__init__(nodes, seed)
         self.written: dict[str, str] = {}
         self._count = 0
 
-    def once(self, node: Node) -> None:
+    def once(self, node: MeasuredNode) -> None:
         key, self._count = f"new{self._count // 2}", self._count + 1
         value = f"{node.name}-{self._count}"
         if self.ask(node, "/put", {"key": key, "value": value}) is not None:
@@ -209,17 +192,19 @@ class Writer(Client):
         ]
 
 
-def fill(nodes: list[Node], keys: int) -> float:
+def fill(nodes: list[MeasuredNode], keys: int) -> float:
     begin = time.monotonic()
     for first in range(0, keys, BATCH):
         node = nodes[first // BATCH % len(nodes)]
-        status, found = node.line.ask("/fill", {"first": first, "count": min(BATCH, keys - first)})
+        status, found = node.connection.ask(
+            "/fill", {"first": first, "count": min(BATCH, keys - first)}
+        )
         if status != 200:
             raise SystemExit(f"{node.name} did not take keys: {found}")
     return time.monotonic() - begin
 
 
-def moved(nodes: list[Node]) -> bool:
+def moved(nodes: list[MeasuredNode]) -> bool:
     """Return whether the ring is stable and nodes hold only in-flight writes for others."""
     for one in (node.status() for node in nodes):
         rings = [member["ring"] for member in one["members"]]
@@ -232,7 +217,7 @@ def moved(nodes: list[Node]) -> bool:
     return True
 
 
-def settled(nodes: list[Node]) -> bool:
+def settled(nodes: list[MeasuredNode]) -> bool:
     """Check that nothing is in flight and that nodes hold only their own data.
 
     This must hold three times in a row, because updates take a moment to spread.
@@ -247,26 +232,26 @@ def settled(nodes: list[Node]) -> bool:
 
 
 @contextmanager
-def cluster(folder: Path) -> Iterator[list[Node]]:
+def cluster(folder: Path) -> Iterator[list[MeasuredNode]]:
     """Three nodes, and those that are added; all end with the block."""
-    nodes: list[Node] = []
+    nodes: list[MeasuredNode] = []
     try:
         for name in ("n1", "n2", "n3"):
-            nodes.append(Node(folder, name, nodes[0] if nodes else None))
-            wait_patiently(nodes[-1].ready, f"{name} is ready")
+            nodes.append(MeasuredNode(folder, name, nodes[0] if nodes else None))
+            wait_patiently(nodes[-1].is_ready, f"{name} is ready")
         yield nodes
     finally:
         for node in nodes:
             node.stop()
 
 
-def grow(nodes: list[Node], folder: Path, clients: list[Client]) -> None:
+def grow(nodes: list[MeasuredNode], folder: Path, clients: list[Client]) -> None:
     """The fourth node joins, and is asked by the clients, too, as soon as it is ready."""
     begin = time.monotonic()
-    newcomer = Node(folder, "n4", nodes[0])
+    newcomer = MeasuredNode(folder, "n4", nodes[0])
     everybody = [*nodes, newcomer]
     try:
-        wait_patiently(newcomer.ready, "the fourth node is ready")
+        wait_patiently(newcomer.is_ready, "the fourth node is ready")
         ready = time.monotonic() - begin
         for client in clients:
             client.nodes = everybody

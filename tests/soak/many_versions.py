@@ -15,22 +15,22 @@ import threading
 import time
 from pathlib import Path
 
-from tests.soak.many_keys import CELL, MILLION, WAIT_SECONDS, Node, fill
+from tests.soak.many_keys import CELL, MILLION, WAIT_SECONDS, MeasuredNode, fill
 
 SAMPLE = 2_000
 
 
-def started(folder: Path) -> Node:
+def started(folder: Path) -> MeasuredNode:
     """The node when it is ready and has taken a write, which needs the versions."""
     begin, pause = time.monotonic(), threading.Event()
-    node = Node(folder, "n1", None)
+    node = MeasuredNode(folder, "n1", None)
     try:
-        while not node.ready():
+        while not node.is_ready():
             if time.monotonic() - begin > WAIT_SECONDS:
                 raise SystemExit("the node does not become ready")
             pause.wait(0.02)
         ready = time.monotonic() - begin
-        node.line.ask("/put", {"key": "first", "value": "write"})
+        node.connection.ask("/put", {"key": "first", "value": "write"})
     except BaseException:
         node.stop()
         raise
@@ -38,14 +38,14 @@ def started(folder: Path) -> Node:
     return node
 
 
-def use(node: Node, keys: int) -> int:
+def use(node: MeasuredNode, keys: int) -> int:
     """Reads and writes keys at random; gives how many were not as they had been written."""
     wrong, reads, writes = 0, [], []
     for number in random.Random(1).sample(range(keys), min(keys, SAMPLE)):
         begin = time.monotonic()
-        wrong += node.line.ask(f"/look/key{number}")[1] != {"result": f"value{number}"}
+        wrong += node.connection.ask(f"/look/key{number}")[1] != {"result": f"value{number}"}
         between = time.monotonic()
-        node.line.ask("/put", {"key": f"key{number}", "value": f"value{number}"})
+        node.connection.ask("/put", {"key": f"key{number}", "value": f"value{number}"})
         reads.append(between - begin)
         writes.append(time.monotonic() - between)
     read, write = (statistics.median(times) * 1_000 for times in (reads, writes))

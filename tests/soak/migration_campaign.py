@@ -29,9 +29,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from tests.backends.cluster.processes import PACKAGE, Node
 from tests.soak.conduit_versions import versions
 from tests.support import forked
+from tests.support.clusters import PACKAGE, ClusterNode
 from tests.support.commands import SOMA, run_soma
 from tests.support.ports import free_port
 from tests.support.postgres import PostgresServer
@@ -81,7 +81,7 @@ def build_versions(folder: Path) -> dict[str, Path]:
 class Client(threading.Thread):
     """Uses the users whose number is `index` modulo CLIENTS, and their articles."""
 
-    def __init__(self, index: int, nodes: Sequence[Node], people: int) -> None:
+    def __init__(self, index: int, nodes: Sequence[ClusterNode], people: int) -> None:
         super().__init__(daemon=True)
         self.index, self.nodes, self.people = index, nodes, people
         self.rng = random.Random(index)
@@ -191,7 +191,7 @@ class Campaign:
         environment = ENVIRONMENT | ({"SOMA_DATABASE_URL": url} if url else {})
         self.folder, self.people, self.server, self.url = folder, people, server, url
         self.nodes = [
-            Node(folder, folder / f"n{n}", f"n{n}", free_port(), environment=environment)
+            ClusterNode(folder, folder / f"n{n}", f"n{n}", free_port(), environment=environment)
             for n in range(count)
         ]
         self.clients = [Client(index, self.nodes, people) for index in range(CLIENTS)]
@@ -204,13 +204,13 @@ class Campaign:
 
         wait_until(holds, what, PATIENCE)
 
-    def start(self, node: Node, package: Path) -> None:
+    def start(self, node: ClusterNode, package: Path) -> None:
         node.package = package
         others = (
             [] if self.url else [other for other in self.nodes if other.process and other != node]
         )
         node.start(*itertools.chain.from_iterable(("--join", other.bus) for other in others))
-        self.wait(node.ready, f"{node.name} is ready")
+        self.wait(node.is_ready, f"{node.name} is ready")
 
     def serve_a_little(self) -> None:
         goals = [(one, one.responses + 10) for one in self.clients]
@@ -234,7 +234,7 @@ class Campaign:
             client.start()
         self.serve_a_little()
 
-    def replace(self, nodes: Sequence[Node], package: Path, kills: bool = False) -> None:
+    def replace(self, nodes: Sequence[ClusterNode], package: Path, kills: bool = False) -> None:
         for node in nodes:
             node.kill() if kills and node is nodes[len(nodes) // 2] else node.stop()
             self.start(node, package)
@@ -248,7 +248,7 @@ class Campaign:
         pauses = pauses and bool(first)
         last.signal(signal.SIGSTOP) if pauses else self.replace([last], package)
 
-        def logged(text: str) -> list[Node]:
+        def logged(text: str) -> list[ClusterNode]:
             return [node for node in self.nodes if f"{name}: {text}" in node.log]
 
         self.wait(lambda: logged("converting"), f"{name} converts rows")
@@ -263,18 +263,18 @@ class Campaign:
             if self.url:
                 self.wait(lambda: last.process.poll() is not None, "the old node stops")
             else:
-                assert not last.ready()
+                assert not last.is_ready()
                 last.stop()
             self.start(last, package)
         self.wait(lambda: not any(map(progress_of, self.nodes)), f"{name} is done")
         self.serve_a_little()
 
-    def crash(self, node: Node) -> None:
+    def crash(self, node: ClusterNode) -> None:
         node.kill()
         self.start(node, node.package)
         self.compare_indexes([node])
 
-    def compare_indexes(self, nodes: Sequence[Node]) -> None:
+    def compare_indexes(self, nodes: Sequence[ClusterNode]) -> None:
         """Compare the indexed queries on the migrated slots with scans, in one transaction."""
         for node in nodes:
             low = -self.operator.rng.randrange(1, 2 * self.people)
@@ -385,12 +385,12 @@ class Campaign:
         )
 
 
-def progress_of(node: Node) -> dict[str, Any]:
+def progress_of(node: ClusterNode) -> dict[str, Any]:
     """Return what the dashboard shows of the running migration, if any."""
     return next(iter(node.get("/__soma/state")["migrations"]), {})
 
 
-def is_under_way(node: Node) -> bool:
+def is_under_way(node: ClusterNode) -> bool:
     """Return whether a migration that has started has converted a third of its rows."""
     progress = progress_of(node)
     return progress.get("phase") != "converting" or 3 * progress["rows"] >= progress["total"]

@@ -17,7 +17,7 @@ from pathlib import Path
 from time import monotonic
 
 from somart.core.base.system import allow_open_files
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PostgresServer
 
 SOURCE = """cell App {
@@ -113,9 +113,9 @@ def problems(seconds, postgres=False, kinds=(SHORT, LONG), manifest=""):
         program = Path(name, "app.cell")
         program.write_text(SOURCE.replace("SCALE", "scale { replicas: 1 }" * postgres))
         Path(name, "soma.toml").write_text(f'[package]\nname = "app"\n{manifest}')
-        node = NodeProcess(Path(name), "node", url, program=program)
+        node = ServedNode(Path(name), "node", url, program=program)
         stack.callback(node.kill)
-        return [one for steps in kinds for one in overload(node.ready(), steps, seconds)]
+        return [one for steps in kinds for one in overload(node.wait_ready(), steps, seconds)]
 
 
 if __name__ == "__main__":

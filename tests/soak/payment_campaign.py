@@ -40,9 +40,9 @@ from tests.backends.cluster.index_probe import (
     restored_cluster_mismatches,
     with_probes,
 )
-from tests.backends.cluster.processes import Cluster, build
 from tests.backends.postgres.database_faults import mismatches_after_restore
 from tests.compiler.cli.provider import Provider, provider
+from tests.support.clusters import Cluster, build
 from tests.support.postgres import PostgresServer
 
 CLIENTS, CUSTOMERS = 8, 200
@@ -204,7 +204,7 @@ def start_nodes(stack, setup, package, folder):
 
 def jobs_of(node):
     with redirect_stdout(StringIO()) as printed:
-        code = run_command(["calls", "list", f"{node.address}:{node.port}", "--json"])
+        code = run_command(["calls", "list", node.address, "--json"])
     return ["unreachable"] if code else json.loads(printed.getvalue())["calls"]
 
 

@@ -36,7 +36,6 @@ from tests.backends.cluster.index_probe import (
     with_probes,
 )
 from tests.backends.cluster.machines import Network, WallClock, full, small_disk
-from tests.backends.cluster.processes import Cluster, Node, build
 from tests.backends.cluster.strong_faults import (
     PROGRAM,
     all_vote,
@@ -50,6 +49,7 @@ from tests.backends.cluster.strong_faults import (
     stopped,
     with_clocks,
 )
+from tests.support.clusters import Cluster, ClusterNode, build
 
 NODES = 5
 FAULTS_OF_A_ROUND = 4
@@ -60,7 +60,7 @@ LONGEST = 600
 FURTHEST = 600
 """Seconds that a wall clock is wrong."""
 
-Fault = Callable[[list[Node]], AbstractContextManager[None]]
+Fault = Callable[[list[ClusterNode]], AbstractContextManager[None]]
 
 
 @dataclass
@@ -68,7 +68,7 @@ class Group:
     """The nodes, and what may befall them here."""
 
     rng: random.Random
-    nodes: list[Node]
+    nodes: list[ClusterNode]
     network: Network | None = None
     disks: bool = False
     clocks: dict[str, WallClock] = field(default_factory=dict)
@@ -92,7 +92,7 @@ class Group:
         return found
 
     @contextmanager
-    def _full(self, some: list[Node]) -> Iterator[None]:
+    def _full(self, some: list[ClusterNode]) -> Iterator[None]:
         for node in some:  # a log that has its full length would be written over, and need no room
             node.stop()
             node.start()
@@ -106,7 +106,7 @@ class Group:
         self.befell["nodes without room"] += sum(felt)
 
     @contextmanager
-    def _wrong(self, some: list[Node]) -> Iterator[None]:
+    def _wrong(self, some: list[ClusterNode]) -> Iterator[None]:
         for node in some:
             self.clocks[node.name].jump(self.rng.randint(-FURTHEST, FURTHEST))
         yield
@@ -127,7 +127,7 @@ class Group:
             names.append(rng.choice([name for name in faults if name not in NETWORK]))
         return names, [faults[name]([node]) for name, node in zip(names, some, strict=True)]
 
-    def _victims(self, count: int) -> list[Node]:
+    def _victims(self, count: int) -> list[ClusterNode]:
         leader = leader_of(self.nodes)
         if self.rng.random() < 0.5:
             return [leader, *self.rng.sample(others(self.nodes, [leader]), count - 1)]
@@ -165,7 +165,7 @@ def group(rng: random.Random, folder: Path) -> Iterator[Group]:
         yield made
 
 
-def end(nodes: Sequence[Node]) -> None:
+def end(nodes: Sequence[ClusterNode]) -> None:
     for node in nodes:
         node.kill()
 

@@ -25,7 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 CELL = """cell Vault {
@@ -52,7 +52,7 @@ PATIENCE_SECONDS = 1_200
 GOAL_SECONDS = 0.2
 
 
-def memory(node: Node) -> int:
+def memory(node: ClusterNode) -> int:
     """The most that the process has had, in MB."""
     assert node.process is not None
     status = Path(f"/proc/{node.process.pid}/status").read_text()
@@ -94,7 +94,7 @@ class Probe(threading.Thread):
 class Client(threading.Thread):
     """Writes and reads in turn, and notes how long it has waited."""
 
-    def __init__(self, node: Node, size: int) -> None:
+    def __init__(self, node: ClusterNode, size: int) -> None:
         super().__init__(daemon=True)
         self.node, self.size = node, size
         self.written: dict[str, str] = {}
@@ -153,7 +153,7 @@ def ms(seconds: float) -> str:
 
 
 @contextmanager
-def phase(what: str, nodes: list[Node], size: int) -> Iterator[None]:
+def phase(what: str, nodes: list[ClusterNode], size: int) -> Iterator[None]:
     """Run clients during the block, then print their results."""
     clients = [Client(node, size) for node in nodes]
     probe = Probe(nodes[0].folder.parent)
@@ -206,19 +206,19 @@ def main(megabytes: int) -> None:
             told(cluster.nodes)
 
 
-def wait(node: Node, rows: int) -> None:
-    wait_until(node.ready, f"{node.name} is ready", PATIENCE_SECONDS)
+def wait(node: ClusterNode, rows: int) -> None:
+    wait_until(node.is_ready, f"{node.name} is ready", PATIENCE_SECONDS)
     node.patience = 60
     wait_until(lambda: has_all(node, rows), f"{node.name} has all", PATIENCE_SECONDS)
 
 
-def has_all(node: Node, rows: int) -> bool:
+def has_all(node: ClusterNode, rows: int) -> bool:
     answer = node.request("POST", "/size")
     found = answer.body if isinstance(answer.body, int) else answer.body.get("result", 0)
     return answer.status == 200 and int(found) >= rows
 
 
-def told(nodes: list[Node]) -> None:
+def told(nodes: list[ClusterNode]) -> None:
     print("most memory: " + ", ".join(f"{node.name} {memory(node)} MB" for node in nodes))
 
 

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.soak.kill_campaign import CLIENTS, PROGRAMS, Client, Life, audit_ledger, build, run, work
+from tests.support.nodes import Server
 
 PAD = "x" * 4000
 LIMIT = 512 * 1024

@@ -18,9 +18,9 @@ def wait_until(condition, what="the condition holds", seconds=WAIT_SECONDS, paus
     started = time.monotonic()
     while not (result := condition()):
         waited = time.monotonic() - started
-        assert (
-            waited < seconds
-        ), f"timed out after {seconds} s: {what() if callable(what) else what}"
+        if waited >= seconds:
+            description = what() if callable(what) else what
+            raise AssertionError(f"timed out after {seconds} s: {description}")
         threading.Event().wait(pause or min(0.1, 0.02 + waited / 20))
     return result
 

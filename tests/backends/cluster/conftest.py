@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.machines import Network, small_disk
-from tests.backends.cluster.processes import Cluster, MakeCluster, build
+from tests.support.clusters import Cluster, MakeCluster, build
 
 PROGRAM = """
 cell Notes {

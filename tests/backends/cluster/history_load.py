@@ -27,7 +27,7 @@ from tests.backends.cluster.history_operations import (
     keep,
     wrong_with,
 )
-from tests.backends.cluster.processes import Node
+from tests.support.clusters import ClusterNode
 from tests.support.waiting import wait_until
 
 CLIENTS = 6
@@ -42,7 +42,7 @@ ROAMING = 0.1
 class Client:
     """A client that makes one call at a time, on a persistent or per-call connection."""
 
-    def __init__(self, load: Load, number: int, node: Node) -> None:
+    def __init__(self, load: Load, number: int, node: ClusterNode) -> None:
         self._load = load
         self._rng = random.Random(f"{load.seed}/{number}")
         self._keeps = number % 2 == 0
@@ -60,7 +60,7 @@ class Client:
         if not self._content or self._rng.random() < ROAMING:
             self.move(self._rng.choice(load.nodes))
 
-    def move(self, node: Node) -> None:
+    def move(self, node: ClusterNode) -> None:
         self.close()
         self.node = node
 
@@ -91,7 +91,7 @@ class Client:
     def _connected(self) -> http.client.HTTPConnection:
         if self._connection is None:
             node = self.node
-            made = http.client.HTTPConnection(node.address, node.port, timeout=self._patience)
+            made = http.client.HTTPConnection(node.host, node.port, timeout=self._patience)
             made.connect()
             self._connection = made
         elif self._connection.sock is None:  # the node closed it after its last response
@@ -128,7 +128,7 @@ class Load:
     """Clients of all nodes, at work during the block."""
 
     def __init__(
-        self, nodes: Sequence[Node], seed: int = 1, prefix: str = "", clients: int = CLIENTS
+        self, nodes: Sequence[ClusterNode], seed: int = 1, prefix: str = "", clients: int = CLIENTS
     ) -> None:
         self.nodes = list(nodes)
         self.seed = seed
@@ -174,7 +174,7 @@ class Load:
             for one in list(self.told)
         )
 
-    def go_on(self, count: int, what: str, *nodes: Node) -> None:
+    def go_on(self, count: int, what: str, *nodes: ClusterNode) -> None:
         """Waits until so many more calls have happened, on each of the nodes if there are any."""
         since = self.now()
         groups: list[list[str]] = [[node.name] for node in nodes] or [[]]
@@ -183,7 +183,7 @@ class Load:
             f"{count} calls {what}",
         )
 
-    def health_problem(self, node: Node) -> None:
+    def health_problem(self, node: ClusterNode) -> None:
         """Waits until a client has felt that something is wrong with that node."""
         since = self.now()
         wait_until(
@@ -206,7 +206,7 @@ class Load:
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda item: self._read_on(*item, wanted), enumerate(self.nodes)))
 
-    def _read_on(self, number: int, node: Node, wanted: Sequence[FieldFilter]) -> None:
+    def _read_on(self, number: int, node: ClusterNode, wanted: Sequence[FieldFilter]) -> None:
         client = Client(self, 2 * number, node)  # an even number: it keeps its connection
         for asked in wanted:
             wait_until(

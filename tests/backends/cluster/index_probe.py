@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster
 from tests.backends.cluster.strong_faults import killed
+from tests.support.clusters import Cluster
 from tests.support.waiting import wait_until
 
 SMALL_CACHE = ("--cache", "1MiB")
@@ -99,7 +99,7 @@ def restored_cluster_mismatches(nodes, folder, rng, secret=None):
         for number in range(len(nodes)):
             cluster.add(name=f"restored{number + 1}", options=() if number % 2 else SMALL_CACHE)
         first = cluster.nodes[0]
-        restore_backup(f"{source.address}:{source.port}", folder, first.data, secret)
+        restore_backup(source.address, folder, first.data, secret)
         for node in nodes:
             node.kill()
         for node in cluster.nodes:

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from ipaddress import ip_address
 from pathlib import Path
 
-from tests.backends.cluster.processes import Node
+from tests.support.clusters import ClusterNode
 
 
 def run(*words: str) -> None:
@@ -156,16 +156,16 @@ class Network:
             (_SETTINGS / space).mkdir(parents=True, exist_ok=True)
             (_SETTINGS / space / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]))
 
-    def cut(self, one: Node, other: Node, healed: bool = False) -> None:
+    def cut(self, one: ClusterNode, other: ClusterNode, healed: bool = False) -> None:
         """Nothing gets from one node to the other any more, in both directions."""
         self.mute(one, other, healed)
         self.mute(other, one, healed)
 
-    def mute(self, here: Node, there: Node, healed: bool = False) -> None:
+    def mute(self, here: ClusterNode, there: ClusterNode, healed: bool = False) -> None:
         """Nothing gets from here to there any more; what comes the other way does."""
         verb = "del" if healed else "add"
         words = ("ip", "netns", "exec", here.namespace, "ip", "route", verb)
-        run(*words, "blackhole", f"{there.address}/32")
+        run(*words, "blackhole", f"{there.host}/32")
 
     def remove(self) -> None:
         for space in self._spaces:

@@ -9,13 +9,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.backends.cluster.machines import Network, WallClock
-from tests.backends.cluster.processes import Cluster, Node
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.waiting import wait_until
 
 PROGRAM = Path(__file__).parent / "strong_histories.cell"
 
 
-def all_vote(nodes: Sequence[Node]) -> None:
+def all_vote(nodes: Sequence[ClusterNode]) -> None:
     """Waits until the nodes are one group that takes writes."""
     voters = sorted(node.name for node in nodes)
     for node in nodes:
@@ -26,7 +26,7 @@ def all_vote(nodes: Sequence[Node]) -> None:
         )
 
 
-def leader_of(nodes: Sequence[Node]) -> Node:
+def leader_of(nodes: Sequence[ClusterNode]) -> ClusterNode:
     """The one that all of these follow, once it is one of them."""
     found: set[str] = set()
 
@@ -42,14 +42,14 @@ def leader_of(nodes: Sequence[Node]) -> Node:
     return next(node for node in nodes if node.name in found)
 
 
-def others(nodes: Iterable[Node], away: Sequence[Node]) -> list[Node]:
+def others(nodes: Iterable[ClusterNode], away: Sequence[ClusterNode]) -> list[ClusterNode]:
     return [node for node in nodes if node not in away]
 
 
 # --- nodes ---------------------------------------------------------------------------------------
 
 
-def on_machines(cluster: Cluster, network: Network, count: int, folder: Path) -> list[Node]:
+def on_machines(cluster: Cluster, network: Network, count: int, folder: Path) -> list[ClusterNode]:
     """Nodes, not started yet, that will run on machines of their own, and let this one see all."""
     secret = folder / "secret"
     secret.write_text(secrets.token_hex(16), encoding="utf-8")
@@ -58,12 +58,12 @@ def on_machines(cluster: Cluster, network: Network, count: int, folder: Path) ->
         space, address = network.machine()
         options = ("--host", address, "--cluster-secret-file", str(secret))
         everywhere = (*options, "--dashboard-everywhere")
-        node = cluster.add(namespace=space, address=address, port=8080, options=everywhere)
+        node = cluster.add(namespace=space, host=address, port=8080, options=everywhere)
         made.append(node)
     return made
 
 
-def with_clocks(nodes: Iterable[Node], folder: Path) -> dict[str, WallClock]:
+def with_clocks(nodes: Iterable[ClusterNode], folder: Path) -> dict[str, WallClock]:
     """Gives each node, before it starts, a wall clock of its own; by name. Raises OSError."""
     found = {}
     for node in nodes:
@@ -72,7 +72,7 @@ def with_clocks(nodes: Iterable[Node], folder: Path) -> dict[str, WallClock]:
     return found
 
 
-def start_all(nodes: Sequence[Node]) -> None:
+def start_all(nodes: Sequence[ClusterNode]) -> None:
     """Starts a new group of these nodes."""
     for node in nodes:
         node.start(*(() if node is nodes[0] else ("--join", nodes[0].bus)))
@@ -84,7 +84,7 @@ def start_all(nodes: Sequence[Node]) -> None:
 
 
 @contextmanager
-def killed(*nodes: Node) -> Iterator[None]:
+def killed(*nodes: ClusterNode) -> Iterator[None]:
     """SIGKILL, and a restart afterwards."""
     for node in nodes:
         node.kill()
@@ -96,7 +96,7 @@ def killed(*nodes: Node) -> Iterator[None]:
 
 
 @contextmanager
-def stopped(*nodes: Node) -> Iterator[None]:
+def stopped(*nodes: ClusterNode) -> Iterator[None]:
     """They stand still, and go on afterwards as if nothing had been."""
     for node in nodes:
         node.signal(signal.SIGSTOP)
@@ -108,14 +108,18 @@ def stopped(*nodes: Node) -> Iterator[None]:
 
 
 @contextmanager
-def cut(network: Network, some: Sequence[Node], rest: Sequence[Node]) -> Iterator[None]:
+def cut(
+    network: Network, some: Sequence[ClusterNode], rest: Sequence[ClusterNode]
+) -> Iterator[None]:
     """Nothing gets from these nodes to the rest, nor back."""
     with muted(network, some, rest), muted(network, rest, some):
         yield
 
 
 @contextmanager
-def muted(network: Network, some: Sequence[Node], rest: Sequence[Node]) -> Iterator[None]:
+def muted(
+    network: Network, some: Sequence[ClusterNode], rest: Sequence[ClusterNode]
+) -> Iterator[None]:
     """Block the messages from these nodes to the rest, but not those to them."""
     for one in some:
         for other in rest:

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from tests.backends.cluster.machines import Network
-from tests.backends.cluster.processes import Cluster, Node
 from tests.backends.cluster_unit.authority import Authority
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -47,7 +47,7 @@ def assert_all_hear_each_other(nodes: Cluster, number: int) -> None:
             wait_until(lambda node=node, path=path: node.get(path)["result"] == number, path)
 
 
-def is_linked(node: Node, others: int) -> bool:
+def is_linked(node: ClusterNode, others: int) -> bool:
     return sum(bool(one.get("linked")) for one in node.status()["members"]) == others
 
 
@@ -59,8 +59,8 @@ def test_nodes_behind_nat_use_advertised_addresses(
     nodes = cluster("causal")
     for _ in range(3):
         space, outer = network.behind_nat()
-        nodes.add(port=PORT, address=outer, namespace=space)
-    start(nodes, tmp_path, [node.address for node in nodes.nodes], "0.0.0.0")
+        nodes.add(port=PORT, host=outer, namespace=space)
+    start(nodes, tmp_path, [node.host for node in nodes.nodes], "0.0.0.0")
     assert_all_hear_each_other(nodes, 1)
     told = {one["address"] for one in nodes.nodes[0].status()["members"]}
     assert told == {node.bus for node in nodes.nodes}
@@ -76,7 +76,7 @@ def test_nodes_on_ipv6_by_address_and_by_name(
     except OSError as error:
         pytest.skip(f"no IPv6 here: {error}")
     for space, address in machines:
-        nodes.add(port=PORT, address=address, namespace=space)
+        nodes.add(port=PORT, host=address, namespace=space)
     network.name({"first.example": machines[0][1]})
     start(nodes, tmp_path, ["first.example", machines[1][1]], "::")
     assert_all_hear_each_other(nodes, 1)

@@ -13,8 +13,8 @@ from threading import Event, Thread
 import pytest
 from playwright.sync_api import expect
 
-from tests.backends.cluster.processes import MANIFEST, Cluster, build
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.clusters import MANIFEST, Cluster, build
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -80,7 +80,7 @@ def node(agent, provider, tmp_path):
 def events_until(node, run, value):
     """Replay a run's stream up to the event with `value`."""
     events = []
-    with closing(http.client.HTTPConnection(node.address, node.port, timeout=60)) as connection:
+    with closing(http.client.HTTPConnection(node.host, node.port, timeout=60)) as connection:
         connection.request("GET", f"/events/{run}")
         with connection.getresponse() as response:
             for line in response:

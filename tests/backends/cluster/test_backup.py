@@ -20,8 +20,8 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
-from tests.backends.cluster.processes import Cluster, Node, build
 from tests.support import forked
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 ACCOUNTS = 20
@@ -360,7 +360,7 @@ def test_shards_of_other_nodes_are_in_the_backup(tmp_path: Path) -> None:
 class Movers:
     """Clients that move money until the block ends."""
 
-    def __init__(self, nodes: list[Node]) -> None:
+    def __init__(self, nodes: list[ClusterNode]) -> None:
         self._nodes = nodes
         self._stopping = threading.Event()
         self.moved = 0

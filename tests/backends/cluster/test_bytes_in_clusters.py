@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -24,9 +24,9 @@ cell NAME {
 LEVELS = {"Album": "eventual", "Diary": "causal", "Safe": "strong"}
 
 
-def ask(node: Node, path: str, body: bytes | None = None) -> bytes:
+def ask(node: ClusterNode, path: str, body: bytes | None = None) -> bytes:
     """Return a node's raw response."""
-    url = f"http://{node.address}:{node.port}{path}"
+    url = f"{node.url}{path}"
     request = urllib.request.Request(url, body, {"Content-Type": "image/png"})
     with urllib.request.urlopen(request, timeout=node.patience) as answer:
         found: bytes = answer.read()
@@ -45,7 +45,7 @@ def test_bytes_are_replicated_and_durable(tmp_path: Path) -> None:
                 size = ask(node, f"/{name}/put/p{number}", sent)
                 assert size == b'{"result": %d}' % len(sent), (name, size)
 
-        def has_all(node: Node) -> bool:
+        def has_all(node: ClusterNode) -> bool:
             return all(
                 ask(node, f"/{name}/get/p{number}") == bytes([number]) + PICTURE
                 for name in LEVELS

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from somart.core.protocols.wire.cluster_options import TlsFiles
-from tests.backends.cluster.processes import Cluster
 from tests.backends.cluster_unit.authority import Authority
+from tests.support.clusters import Cluster
 from tests.support.commands import run_soma
 from tests.support.waiting import wait_until
 
@@ -145,7 +145,7 @@ def test_remote_clients_cannot_see_the_cluster_status(
     here = nodes.add()
     here.start("--host", "0.0.0.0", "--insecure")
     here.wait_ready()
-    far = nodes.add(name="far", port=here.port, address=own_network)
+    far = nodes.add(name="far", port=here.port, host=own_network)
     assert far.request("GET", "/__soma/cluster").status == 403
     assert far.request("GET", "/__soma/ready").status == 200
     assert here.status()["members"][0]["id"] == "n1"

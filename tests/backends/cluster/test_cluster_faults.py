@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from tests.backends.cluster.machines import Network, run
-from tests.backends.cluster.processes import Cluster, Node
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.commands import run_soma
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
@@ -51,24 +51,24 @@ def test_a_full_disk_loses_no_acknowledged_write(cluster: MakeCluster, disk: Mak
     two.kill()
 
 
-def fill(node: Node, key: str) -> int:
+def fill(node: ClusterNode, key: str) -> int:
     return node.request("POST", f"/fill/{key}", {"text": "x" * 200_000}).status
 
 
 # --- a cut network -------------------------------------------------------------------------------
 
 
-def spread(nodes: Cluster, network: Network, tmp_path: Path) -> list[Node]:
+def spread(nodes: Cluster, network: Network, tmp_path: Path) -> list[ClusterNode]:
     """Three nodes on machines of their own, that see each other."""
     secret = tmp_path / "secret"
     secret.write_text(secrets.token_hex(16), encoding="utf-8")
-    made: list[Node] = []
+    made: list[ClusterNode] = []
     for _ in range(3):
         try:
             space, address = network.machine()
         except OSError as error:
             pytest.skip(f"no network namespaces here: {error}")
-        node = nodes.add(namespace=space, address=address, port=8080)
+        node = nodes.add(namespace=space, host=address, port=8080)
         joining = ["--join", made[0].bus] if made else []
         node.start("--host", address, "--cluster-secret-file", str(secret), *joining)
         node.wait_ready()
@@ -76,7 +76,7 @@ def spread(nodes: Cluster, network: Network, tmp_path: Path) -> list[Node]:
     return made
 
 
-def status(node: Node, secret: Path) -> dict[str, Any]:
+def status(node: ClusterNode, secret: Path) -> dict[str, Any]:
     """Return the output of `soma cluster status`; the dashboard is only served locally."""
     words = ["cluster", "status", node.bus, "--json", "--secret-file", str(secret)]
     done = run_soma(*words)
@@ -85,11 +85,11 @@ def status(node: Node, secret: Path) -> dict[str, Any]:
     return found
 
 
-def members(node: Node, secret: Path) -> dict[str, str]:
+def members(node: ClusterNode, secret: Path) -> dict[str, str]:
     return {one["id"]: one["status"] for one in status(node, secret)["members"]}
 
 
-def voters(node: Node, secret: Path) -> list[str]:
+def voters(node: ClusterNode, secret: Path) -> list[str]:
     return sorted(status(node, secret)["consensus"]["voters"])
 
 

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.commands import run_soma
+from tests.support.nodes import Response
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
 
@@ -20,7 +21,7 @@ pytestmark = pytest.mark.slow
 MakeCluster = Callable[[str], Cluster]
 
 
-def look(node: Node, key: str) -> object:
+def look(node: ClusterNode, key: str) -> object:
     return node.request("GET", f"/look/{key}").body.get("result")
 
 
@@ -116,7 +117,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     one.kill()
     one.wipe()
     one.start()  # as ever
-    early: list[Answer] = []
+    early: list[Response] = []
 
     def answers() -> bool:
         with suppress(OSError):
@@ -126,7 +127,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     wait_until(answers, "it answers a client who waits for it from the beginning")
     ids += [answer.body["result"] for answer in early if answer.status == 200]
     wait_until(lambda: "lists this node as a member" in one.log, "it is missed")
-    wait_until(lambda: one.ready() and look(one, "a") == 1, "it has its data again")
+    wait_until(lambda: one.is_ready() and look(one, "a") == 1, "it has its data again")
     nodes.settle()
     assert one.status()["cluster"] == two.status()["cluster"]
     ids += [node.get("/number")["result"] for node in nodes.nodes for _ in range(3)]
@@ -151,16 +152,16 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     three.start()
     said = "has lost its data and started a new cluster: rejoin with --join "
     wait_until(lambda: said in one.log and said in two.log + three.log, "both sides say what helps")
-    wait_until(lambda: not one.ready(), "clients had better ask the others")
+    wait_until(lambda: not one.is_ready(), "clients had better ask the others")
     assert "which has lost its data" in one.request("GET", "/__soma/ready").body["reason"]
     for request in (("POST", "/put/a/3"), ("GET", "/look/a")):
         refused = one.as_operator(*request)  # what it took now would be lost
         assert (refused.status, refused.body["definite"]) == (503, True)
         assert "which has lost its data" in refused.body["error"]
-    wait_until(lambda: two.ready() and look(two, "a") == 1, "the two are a majority")
+    wait_until(lambda: two.is_ready() and look(two, "a") == 1, "the two are a majority")
     assert one.stop() == 0
     one.start("--join", two.bus, "--discard-local")
-    wait_until(lambda: one.ready() and look(one, "a") == 1, "it has the data of its cluster")
+    wait_until(lambda: one.is_ready() and look(one, "a") == 1, "it has the data of its cluster")
 
 
 @pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))

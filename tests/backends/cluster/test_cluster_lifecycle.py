@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.commands import run_soma
 from tests.support.waiting import wait_until
 
@@ -18,11 +18,11 @@ pytestmark = pytest.mark.slow
 MakeCluster = Callable[[str], Cluster]
 
 
-def look(node: Node, key: str) -> object:
+def look(node: ClusterNode, key: str) -> object:
     return node.request("GET", f"/look/{key}").body.get("result")
 
 
-def hits(node: Node, key: str) -> object:
+def hits(node: ClusterNode, key: str) -> object:
     return node.request("GET", f"/hits_of/{key}").body.get("result")
 
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.commands import Done, run_soma
 from tests.support.waiting import wait_until
 
@@ -16,16 +16,16 @@ pytestmark = pytest.mark.slow
 MakeCluster = Callable[[str], Cluster]
 
 
-def leave(node: Node) -> Done:
+def leave(node: ClusterNode) -> Done:
     return run_soma("cluster", "leave", node.bus)
 
 
-def voters(node: Node) -> list[str]:
+def voters(node: ClusterNode) -> list[str]:
     found: list[str] = node.status()["consensus"]["voters"]
     return sorted(found)
 
 
-def three(cluster: MakeCluster) -> list[Node]:
+def three(cluster: MakeCluster) -> list[ClusterNode]:
     nodes = list(cluster("strong").of(3))
     wait_until(lambda: voters(nodes[0]) == ["n1", "n2", "n3"], "all vote")
     assert nodes[0].request("POST", "/put/a/1").status == 200

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.commands import Done, run_soma
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
@@ -40,7 +40,7 @@ def options(line: str, *known: str) -> list[str]:
     return [w for at, w in enumerate(words) if at > 2 and not {w, words[at - 1]} & set(known)]
 
 
-def three(nodes: Cluster) -> tuple[Node, Node, Node]:
+def three(nodes: Cluster) -> tuple[ClusterNode, ClusterNode, ClusterNode]:
     one, two, three = nodes.of(3)
     nodes.all_vote()
     return one, two, three

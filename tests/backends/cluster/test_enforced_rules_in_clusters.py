@@ -7,7 +7,7 @@ import pytest
 from somac.cli import run_command
 from tests.backends.cluster.on_call_program import ON_CALL
 from tests.backends.cluster.people_program import post
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 
 pytestmark = [pytest.mark.slow, pytest.mark.soak]
 

@@ -4,7 +4,7 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.people_program import ERASED, KEPT, files_with, join, people, post
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

@@ -23,7 +23,8 @@ from somart.core.http.servers.application import SiteOptions
 from somart.core.model.slot_properties import SlotRules
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
-from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
+from tests.support.nodes import Response as NodeResponse
 from tests.support.waiting import wait_until
 
 BANK = """
@@ -187,12 +188,12 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return build(BANK, tmp_path_factory.mktemp("bank"))
 
 
-def deposit(node: Node, key: str, amount: int = 5) -> Answer:
+def deposit(node: ClusterNode, key: str, amount: int = 5) -> NodeResponse:
     body = {"account": "a", "amount": amount}
     return node.request("POST", "/deposit", body, Idempotency_Key=key)
 
 
-def leader_of(nodes: list[Node]) -> Node:
+def leader_of(nodes: list[ClusterNode]) -> ClusterNode:
     found: list[str] = []
 
     def led() -> bool:
@@ -203,9 +204,9 @@ def leader_of(nodes: list[Node]) -> Node:
     return next(node for node in nodes if node.name == found[0])
 
 
-def retried(node: Node, key: str, amount: int = 5) -> Answer:
+def retried(node: ClusterNode, key: str, amount: int = 5) -> NodeResponse:
     """Retry until there is a response, as a client would."""
-    answers: list[Answer] = []
+    answers: list[NodeResponse] = []
 
     def answered() -> bool:
         try:

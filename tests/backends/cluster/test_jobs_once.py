@@ -8,7 +8,7 @@ from threading import Barrier
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -18,7 +18,7 @@ EXAMPLE = ROOT / "examples" / "jobqueue" / "app.cell"
 JOBS = 20
 
 
-def worker(node: Node, together: Barrier) -> list[str]:
+def worker(node: ClusterNode, together: Barrier) -> list[str]:
     """The jobs that a worker of one node gets. It asks at the same moments as all others, and once
     more than there are jobs."""
     given = []

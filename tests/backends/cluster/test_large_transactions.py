@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from somart.core.base.limits import SMALLER_STEPS, STRONG_ROWS
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -32,7 +32,7 @@ cell Import {
 
 
 @pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[list[Node]]:
+def nodes(tmp_path: Path) -> Iterator[list[ClusterNode]]:
     package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n')
     with Cluster(package, tmp_path) as cluster:
         found = list(cluster.of(3))
@@ -43,7 +43,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Node]]:
 class Client(threading.Thread):
     """Writes and reads on one node until stopped, and counts the responses."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: ClusterNode) -> None:
         super().__init__()
         self.node = node
         self.done = threading.Event()
@@ -55,7 +55,7 @@ class Client(threading.Thread):
                 self.statuses[self.node.request(method, path).status] += 1
 
 
-def test_the_largest_transaction_causes_no_election(nodes: list[Node]) -> None:
+def test_the_largest_transaction_causes_no_election(nodes: list[ClusterNode]) -> None:
     leader, term = nodes[0].status()["leader"], nodes[0].status()["term"]
     clients = [Client(node) for node in nodes]
     for client in clients:
@@ -80,7 +80,7 @@ def test_the_largest_transaction_causes_no_election(nodes: list[Node]) -> None:
         assert client.statuses.keys() == {200}, client.statuses
 
 
-def test_larger_writes_succeed_in_batches(nodes: list[Node]) -> None:
+def test_larger_writes_succeed_in_batches(nodes: list[ClusterNode]) -> None:
     leader, term = nodes[0].status()["leader"], nodes[0].status()["term"]
     follower = next(node for node in nodes if node.name != leader)
     clients = [Client(node) for node in nodes]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -59,9 +59,9 @@ def test_a_node_without_free_descriptors_warns_and_recovers(package: Path, tmp_p
         warning = "Too many open files (the limit is 64): raise `ulimit -n`"
         with ExitStack() as clients:
             for _ in range(80):
-                clients.enter_context(socket.create_connection((node.address, node.port)))
+                clients.enter_context(socket.create_connection((node.host, node.port)))
             wait_until(lambda: warning in node.log, "the HTTP server warns")
-            clients.enter_context(socket.create_connection((node.address, node.port + 2)))
+            clients.enter_context(socket.create_connection((node.host, node.port + 2)))
             wait_until(lambda: node.log.count(warning) > 1, "the bus warns")
         node.wait_ready()
         assert node.stop() == 0

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.backends.cluster.machines import full
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -41,7 +41,7 @@ TOGETHER = ALONE.replace(
 )
 
 
-def overwrite(node: Node) -> None:
+def overwrite(node: ClusterNode) -> None:
     """Overwrite a page that holds strings with garbage, as a faulty disk might."""
     file = node.data / "soma.db"
     content = file.read_bytes()
@@ -49,7 +49,7 @@ def overwrite(node: Node) -> None:
     file.write_bytes(content[:at] + b"\xff" * 4096 + content[at + 4096 :])
 
 
-def damaged(cluster: Cluster) -> Node:
+def damaged(cluster: Cluster) -> ClusterNode:
     """A node that has written, was stopped, and is started again on damaged data."""
     node = cluster.grow()
     assert node.request("POST", "/write").status == 200

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build
 from tests.compiler.cli.provider import provider
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
 
@@ -68,6 +68,6 @@ def test_each_order_is_paid_after_its_node_dies(consistency: str, tmp_path: Path
                 assert {left[0].get(f"/order/{order}")["told"] for order in orders} == {1}
 
 
-def _is(node: Node, order: str) -> str:
+def _is(node: ClusterNode, order: str) -> str:
     answer = node.request("GET", f"/order/{order}")
     return answer.body["is"] if answer.status == 200 else ""

@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 
 pytestmark = pytest.mark.slow
 
@@ -34,7 +34,7 @@ cell Import {
 @contextmanager
 def following(node, **headers):
     """Yield an iterator of the ids and values of the stream "a"."""
-    with closing(http.client.HTTPConnection(node.address, node.port, timeout=60)) as connection:
+    with closing(http.client.HTTPConnection(node.host, node.port, timeout=60)) as connection:
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         connection.request("GET", "/watch/a", headers=named)
         with connection.getresponse() as response:

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

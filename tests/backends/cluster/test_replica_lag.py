@@ -13,8 +13,8 @@ from playwright.sync_api import expect
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 from somart.core.base.dashboard_token import dashboard_token
-from tests.backends.cluster.processes import Cluster, build
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, needs_browser]

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
+from tests.support.nodes import Response
 from tests.support.paths import TESTS
 from tests.support.postgres import needs_postgres
 from tests.support.waiting import wait_until
@@ -76,7 +77,7 @@ def released(version: str, tmp_path: Path) -> Path:
     return folder
 
 
-def start_three(cluster: Cluster, database: str) -> Sequence[Node]:
+def start_three(cluster: Cluster, database: str) -> Sequence[ClusterNode]:
     if not database:
         cluster.of(3)
         cluster.all_vote()
@@ -90,10 +91,10 @@ def start_three(cluster: Cluster, database: str) -> Sequence[Node]:
 class Adders:
     """One client for each node, that adds 1 again and again until the block ends."""
 
-    def __init__(self, nodes: Sequence[Node]) -> None:
+    def __init__(self, nodes: Sequence[ClusterNode]) -> None:
         self.added = [0] * len(nodes)
         self.unclear = [0] * len(nodes)
-        self.wrong: list[Answer] = []
+        self.wrong: list[Response] = []
         self._stopping = threading.Event()
         self._threads = [
             threading.Thread(target=self._add, args=(number, node))
@@ -110,7 +111,7 @@ class Adders:
         for thread in self._threads:
             thread.join()
 
-    def _add(self, number: int, node: Node) -> None:
+    def _add(self, number: int, node: ClusterNode) -> None:
         turn = 0
         key = f"{node.name}-{turn}"
         while not self._stopping.wait(0.01):
@@ -129,7 +130,7 @@ class Adders:
                 self.wrong.append(answer)
 
 
-def own(node: Node, name: str, owner: str) -> None:
+def own(node: ClusterNode, name: str, owner: str) -> None:
     """Writes what only the new version knows."""
 
     def done() -> bool:

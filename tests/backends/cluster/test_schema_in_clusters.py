@@ -3,7 +3,7 @@
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 OLD = """

@@ -6,7 +6,7 @@ from functools import cache
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import MANIFEST, Cluster, build
+from tests.support.clusters import MANIFEST, Cluster, build
 from tests.support.soak_cases import ci_keeps
 from tests.support.waiting import wait_until
 
@@ -89,7 +89,7 @@ def test_a_session_is_valid_on_every_node_without_a_setting(consistency, without
             node.stop()
         for node in nodes[1:]:  # without the node whose secret has signed them
             node.start()
-        wait_until(lambda: nodes[1].ready() and nodes[2].ready(), "two nodes are ready")
+        wait_until(lambda: nodes[1].is_ready() and nodes[2].is_ready(), "two nodes are ready")
         assert [statuses_of(cookie, nodes[1:]) for cookie in cookies] == [[200] * 2] * 3
 
 
@@ -101,7 +101,7 @@ def test_the_sessions_from_before_a_join_go_with_their_data(
         first, second = nodes = cluster.add(), cluster.add()
         for node in nodes:
             node.start()
-        wait_until(lambda: first.ready() and second.ready(), "each has founded a cluster")
+        wait_until(lambda: first.is_ready() and second.is_ready(), "each has founded a cluster")
         ours, theirs = map(sign_in, nodes)
         assert statuses_of(theirs, nodes) == [401, 200]
         second.stop()

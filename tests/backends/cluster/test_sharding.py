@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Answer, Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
+from tests.support.nodes import Response
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -37,7 +38,7 @@ SAMPLE = 50
 class Client(threading.Thread):
     """Does the same to one node after the other; what may be sent again is no fault."""
 
-    def __init__(self, nodes: Cluster, once: Callable[[Node, int], str]) -> None:
+    def __init__(self, nodes: Cluster, once: Callable[[ClusterNode, int], str]) -> None:
         super().__init__()
         self.nodes, self.once = nodes, once
         self.done = 0
@@ -74,13 +75,13 @@ def join_under_load(nodes: Cluster, expected: dict[str, int]) -> None:
     """A fourth node joins while clients read and write; adds what they have written."""
     written: dict[str, int] = {}
 
-    def read(node: Node, number: int) -> str:
+    def read(node: ClusterNode, number: int) -> str:
         wanted = number * 7 % KEYS
         answer = node.request("GET", f"/look/key{wanted}")
         good = answer.body == {"result": wanted} or may_be_sent_again(answer)
         return "" if good else f"key{wanted}: {answer}"
 
-    def write(node: Node, number: int) -> str:
+    def write(node: ClusterNode, number: int) -> str:
         key = f"new{number // 2}"  # the second time by another node, perhaps
         answer = node.request("POST", f"/put/{key}/{number}")
         if answer.status == 200:
@@ -106,19 +107,19 @@ def join_under_load(nodes: Cluster, expected: dict[str, int]) -> None:
     expected |= written
 
 
-def may_be_sent_again(answer: Answer) -> bool:
+def may_be_sent_again(answer: Response) -> bool:
     """Whether the node has said that nothing has happened."""
     return answer.status in (409, 503) and answer.body.get("definite") is True
 
 
-def at_rest(node: Node) -> bool:
+def at_rest(node: ClusterNode) -> bool:
     """Return whether nothing is in flight and the node stores only keys that it owns."""
     status = node.status()
     rings = {member["ring"] for member in status["members"]}
     return rings == {"ready"} and not status["outbox"] and status["not_own"]["bytes"] == 0
 
 
-def shows_all(node: Node, expected: dict[str, int]) -> None:
+def shows_all(node: ClusterNode, expected: dict[str, int]) -> None:
     """A node gives all keys and values, and each of some."""
     assert sorted(node.get("/all")) == sorted(expected)
     assert sorted(node.get("/values")) == sorted(expected.values())
@@ -127,7 +128,7 @@ def shows_all(node: Node, expected: dict[str, int]) -> None:
         assert node.get(f"/look/{key}") == {"result": expected[key]}, key
 
 
-def rows(node: Node) -> int:
+def rows(node: ClusterNode) -> int:
     """The keys on a node's disk, once it has ended."""
     with sqlite3.connect(node.data / "soma.db") as database:
         name = dict(database.execute("SELECT name, tbl FROM soma_tables"))["Shop.data"]

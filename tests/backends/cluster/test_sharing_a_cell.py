@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import Cluster, Node, build
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -38,7 +38,7 @@ def test_a_node_suspended_for_20_s_rejoins_without_data_loss(tmp_path: Path) -> 
         one, two, three = cluster.of(3)
         acknowledged, pause = 0, threading.Event()
 
-        def go_on(*nodes: Node) -> None:
+        def go_on(*nodes: ClusterNode) -> None:
             nonlocal acknowledged
             for node in nodes:
                 assert node.request("POST", "/hit/page").status == 200

@@ -16,7 +16,6 @@ import pytest
 
 from tests.backends.cluster.history_load import Load
 from tests.backends.cluster.machines import Network, full
-from tests.backends.cluster.processes import Cluster, Node, build
 from tests.backends.cluster.strong_faults import (
     PROGRAM,
     cut,
@@ -29,6 +28,7 @@ from tests.backends.cluster.strong_faults import (
     stopped,
     with_clocks,
 )
+from tests.support.clusters import Cluster, ClusterNode, build
 
 pytestmark = pytest.mark.slow
 
@@ -49,7 +49,7 @@ def cluster(package: Path, tmp_path: Path) -> Iterator[Cluster]:
 
 
 @contextmanager
-def judged(nodes: Sequence[Node], folder: Path) -> Iterator[Load]:
+def judged(nodes: Sequence[ClusterNode], folder: Path) -> Iterator[Load]:
     """Run clients before, during and after the block, then read everything and check it."""
     with Load(nodes) as load:
         load.go_on(ENOUGH, "before the fault")
@@ -103,7 +103,7 @@ def test_leaders_that_are_partitioned(cluster: Cluster, network: Network, tmp_pa
             load.go_on(5, "on the former leader", leader)
 
 
-def deposed(leader: Node, nodes: Sequence[Node], load: Load) -> None:
+def deposed(leader: ClusterNode, nodes: Sequence[ClusterNode], load: Load) -> None:
     """Clients feel that something is wrong with the leader, and go on under another one."""
     load.health_problem(leader)
     leader_of(others(nodes, [leader]))

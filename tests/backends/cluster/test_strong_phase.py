@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.backends.cluster.processes import MakeCluster
+from tests.support.clusters import MakeCluster
 from tests.support.waiting import wait_until
 
 
@@ -40,7 +40,7 @@ def test_a_majority_continues_and_a_minority_reports_the_partition(
     assert refused.body["error"] == "no quorum: 1 of 3 voters are reachable"
     two.start()
     three.start()
-    wait_until(lambda: all(n.ready() for n in nodes.nodes), "all are back")
+    wait_until(lambda: all(n.is_ready() for n in nodes.nodes), "all are back")
     assert {node.status()["phase"] for node in nodes.nodes} == {"distributed"}
     assert one.request("POST", "/hit/page").status == 200
 

@@ -46,7 +46,7 @@ ROWS: list[tuple[str, Key, Row]] = [
 ]
 
 
-class Node:
+class LogFollower:
     """An engine that takes rows as if the log had brought them."""
 
     def __init__(self, spec: ProgramSpec, data: Path | None) -> None:
@@ -68,31 +68,31 @@ class Node:
 
 
 def test_unknown_rows_are_stored_and_forwarded(tmp_path: Path) -> None:
-    node = Node(OLD, tmp_path)
+    node = LogFollower(OLD, tmp_path)
     node.write(ROWS)
     assert node.rows() == ROWS
     assert node.engine.log.tables.next_key("Bank.owners#log") == 2
     node.close()
 
-    again = Node(OLD, tmp_path)  # a snapshot of its own still has them
+    again = LogFollower(OLD, tmp_path)  # a snapshot of its own still has them
     assert again.rows() == ROWS
     again.write([("Bank.owners", "b", ("bob", "string", 0, 0)), ("Bank.owners", "a", None)])
     again.close()
 
-    upgraded = Node(NEW, tmp_path)
+    upgraded = LogFollower(NEW, tmp_path)
     assert [row for row in upgraded.rows() if row[0] == "Bank.owners"] == [
         ("Bank.owners", "b", ("bob", "string", 0, 0))
     ]
     upgraded.close()
 
-    back = Node(OLD, tmp_path)
+    back = LogFollower(OLD, tmp_path)
     assert ("Bank.owners", "b", ("bob", "string", 0, 0)) in back.rows()
     back.close()
 
 
 def test_unknown_rows_survive_a_rollback_to_the_old_version(tmp_path: Path) -> None:
     for spec in (NEW, OLD):
-        node = Node(spec, tmp_path)
+        node = LogFollower(spec, tmp_path)
         if spec is NEW:
             node.write(ROWS)
         assert node.rows() == ROWS
@@ -101,7 +101,7 @@ def test_unknown_rows_survive_a_rollback_to_the_old_version(tmp_path: Path) -> N
 
 @pytest.mark.parametrize("stored", [True, False])
 def test_a_snapshot_includes_unknown_tables(tmp_path: Path, stored: bool) -> None:
-    node = Node(OLD, tmp_path if stored else None)
+    node = LogFollower(OLD, tmp_path if stored else None)
     node.engine.log.tables.replace(ROWS, 5)
     assert node.rows() == ROWS
     node.engine.log.tables.replace(ROWS[:1], 6)

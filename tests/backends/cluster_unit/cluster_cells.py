@@ -115,7 +115,7 @@ BOARD = _part_of_shop(
 """The least that is shared: clusters of many nodes form quickly."""
 
 
-class Node:
+class EngineNode:
     """An app on a cluster's engine, with the batches that its core would send."""
 
     def __init__(
@@ -143,7 +143,7 @@ class Node:
     def call(self, handler: str, *args: Any) -> Any:
         return self.app.call("Shop", handler, args)
 
-    def notify(self, other: Node) -> None:
+    def notify(self, other: EngineNode) -> None:
         """Gives another node everything, as a full synchronisation would."""
         for table in self.replica.tables:
             for segment in self.replica.segments(table):
@@ -152,7 +152,7 @@ class Node:
                 assert not result.rejection
         other.engine.flush()
 
-    def same_as(self, other: Node) -> bool:
+    def same_as(self, other: EngineNode) -> bool:
         return all(
             self.replica.digests(table) == other.replica.digests(table)
             for table in self.replica.tables

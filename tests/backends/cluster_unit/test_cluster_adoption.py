@@ -14,7 +14,7 @@ from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.eventual.standalone_import import quarantine_database
 from somart.core.model.program_spec import Prop, ScaleSpec
 from somart.core.values import Value
-from tests.backends.cluster_unit.cluster_cells import SHOP, ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import SHOP, EngineNode, ManualClock
 from tests.support.engine_shells import Bystander
 
 pytestmark = pytest.mark.slow
@@ -65,7 +65,7 @@ def fill(folder: Path) -> None:
 
 def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
     fill(tmp_path)
-    node, other = Node("a", tmp_path), Node("b")
+    node, other = EngineNode("a", tmp_path), EngineNode("b")
     inventory = describe_local_data(node.engine.shared)
     assert inventory.entries == {
         "Shop.#machine.order": 1,
@@ -92,12 +92,12 @@ def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
 
 def test_importing_is_idempotent(tmp_path: Path) -> None:
     fill(tmp_path)
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.call("say", "later")
     versions = {table: dict(node.replica.digests(table)) for table in node.replica.tables}
     origin = node.engine.shared.origin
     node.close()
-    again = Node("a", tmp_path, ManualClock(9_000_000))
+    again = EngineNode("a", tmp_path, ManualClock(9_000_000))
     assert again.engine.shared.origin == origin
     assert again.engine.shared.boot == 2
     assert {t: dict(again.replica.digests(t)) for t in again.replica.tables} == versions
@@ -107,7 +107,7 @@ def test_importing_is_idempotent(tmp_path: Path) -> None:
 
 def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> None:
     fill(tmp_path)
-    node, other = Node("a", tmp_path), Node("b")
+    node, other = EngineNode("a", tmp_path), EngineNode("b")
     node.engine.shared.ids.init_as_founder()
     assert node.call("fresh") == 4
     node.call("say", "in the cluster")
@@ -122,7 +122,7 @@ def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> 
         app.call("Shop", "cut", ["notes", "b"])
         assert app.call("Shop", "get", ["notes", "c"]) == "in the cluster"
         assert app.call("Shop", "fresh") == 5
-    again = Node("a", tmp_path, ManualClock(2_000_000))
+    again = EngineNode("a", tmp_path, ManualClock(2_000_000))
     again.notify(other)
     other.notify(again)
     assert again.same_as(other)
@@ -134,12 +134,12 @@ def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> 
 
 
 def test_a_standalone_node_can_append_to_an_empty_cluster_log(tmp_path: Path) -> None:
-    Node("a", tmp_path).close()
+    EngineNode("a", tmp_path).close()
     with alone(tmp_path) as app:
         for index in range(12):
             app.call("Shop", "say", [f"line {index}"])
         assert app.call("Shop", "trail_", [0]) == [f"line {index}" for index in range(12)]
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     assert node.call("trail_", 0) == [f"line {index}" for index in range(12)]
     node.close()
 
@@ -149,7 +149,7 @@ def test_a_discarded_directory_is_archived(tmp_path: Path) -> None:
     fill(tmp_path)
     kept = quarantine_database(tmp_path)
     assert kept is not None
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     assert describe_local_data(node.engine.shared).total == 0
     assert str(describe_local_data(node.engine.shared)) == "no entries"
     node.close()
@@ -204,9 +204,9 @@ def test_a_full_disk_during_import_leaves_the_directory_unchanged(
     with monkeypatch.context() as patch:
         patch.setattr("somart.core.backends.sqlite.database.Database.write", full)
         with pytest.raises(SomaError, match="disk is full"):
-            Node("a", tmp_path)
+            EngineNode("a", tmp_path)
     with alone(tmp_path) as app:
         assert len(app.call("Shop", "trail_", [0])) == 30
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     assert len(node.call("trail_", 0)) == 30
     node.close()

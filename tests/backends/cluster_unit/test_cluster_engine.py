@@ -10,11 +10,11 @@ import trio
 from somart import SomaError
 from somart.cluster.eventual.replica_state import SystemRows
 from somart.core.protocols.wire.messages import Write
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 
 def test_a_commit_creates_one_batch_with_one_timestamp_and_a_system_row(tmp_path: Path) -> None:
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.call("put", "notes", "k", "v")
     node.call("move", "o1", "paid")
     (notes,), (order,) = node.batches
@@ -27,7 +27,7 @@ def test_a_commit_creates_one_batch_with_one_timestamp_and_a_system_row(tmp_path
 
 
 def test_local_memory_and_failed_handlers_make_no_batch(tmp_path: Path) -> None:
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.call("own", "k", 1)
     with pytest.raises(SomaError):
         node.call("fail", "k")
@@ -37,7 +37,7 @@ def test_local_memory_and_failed_handlers_make_no_batch(tmp_path: Path) -> None:
 
 def test_two_nodes_converge_in_any_order() -> None:
     clock = ManualClock()
-    a, b = Node("a", clock=clock), Node("b", clock=clock)
+    a, b = EngineNode("a", clock=clock), EngineNode("b", clock=clock)
     for index, node in enumerate((a, b)):
         node.call("put", "notes", "k", f"of {index}")
         node.call("add", "hits", "page", 5 + index)
@@ -53,7 +53,7 @@ def test_two_nodes_converge_in_any_order() -> None:
 
 
 def test_rows_and_versions_survive_a_restart(tmp_path: Path) -> None:
-    node, other = Node("a", tmp_path), Node("b")
+    node, other = EngineNode("a", tmp_path), EngineNode("b")
     node.call("put", "notes", "k", "v")
     node.call("put", "notes", "gone", "v")
     node.call("cut", "notes", "gone")
@@ -61,7 +61,7 @@ def test_rows_and_versions_survive_a_restart(tmp_path: Path) -> None:
     node.call("say", "first")
     node.notify(other)
     node.close()
-    again = Node("a", tmp_path)
+    again = EngineNode("a", tmp_path)
     assert again.same_as(other)
     again.call("add", "stock", "n", 4)
     again.notify(other)
@@ -73,7 +73,7 @@ def test_rows_and_versions_survive_a_restart(tmp_path: Path) -> None:
 def test_a_group_that_cannot_be_stored_leaves_no_version_behind(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.call("put", "notes", "k", "kept")
     node.call("add", "stock", "n", 1)
     digests = {table: dict(node.replica.digests(table)) for table in node.replica.tables}
@@ -103,7 +103,7 @@ def test_a_group_that_cannot_be_stored_leaves_no_version_behind(
 
 
 def test_durability_callbacks_run_in_ticket_order(tmp_path: Path) -> None:
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     heard: list[str] = []
     first = node.engine.shared.record({("t", "1"): "x"})
     second = node.engine.shared.record({("t", "2"): "x"})
@@ -116,7 +116,7 @@ def test_durability_callbacks_run_in_ticket_order(tmp_path: Path) -> None:
 
 
 def test_reserved_keys_are_replicated_but_not_listed() -> None:
-    a, b = Node("a"), Node("b")
+    a, b = EngineNode("a"), EngineNode("b")
     a.call("put", "notes", "__sys", "x")
     a.notify(b)
     assert b.call("get", "notes", "__sys") == "x"
@@ -126,7 +126,7 @@ def test_reserved_keys_are_replicated_but_not_listed() -> None:
 
 
 def test_a_merge_conflicts_with_a_concurrent_reader() -> None:
-    a, b = Node("a"), Node("b")
+    a, b = EngineNode("a"), EngineNode("b")
     b.call("put", "notes", "k", "remote")
     runs = []
 
@@ -146,7 +146,7 @@ def test_a_merge_conflicts_with_a_concurrent_reader() -> None:
 
 
 def test_increments_in_one_handler_are_coalesced() -> None:
-    a, b = Node("a"), Node("b")
+    a, b = EngineNode("a"), EngineNode("b")
 
     async def body() -> None:
         slot = a.app.Shop.stock  # type: ignore[attr-defined]
@@ -169,7 +169,7 @@ def test_increments_in_one_handler_are_coalesced() -> None:
 
 
 def test_an_increment_undone_by_try_is_undone() -> None:
-    node = Node("a")
+    node = EngineNode("a")
 
     async def body() -> None:
         slot = node.app.Shop.stock  # type: ignore[attr-defined]
@@ -185,7 +185,7 @@ def test_an_increment_undone_by_try_is_undone() -> None:
 
 
 def test_previous_values_are_kept_under_timestamps() -> None:
-    a, b = Node("a"), Node("b")
+    a, b = EngineNode("a"), EngineNode("b")
     for value in (1, 2, 3):
         a.call("put", "prices", "k", value)
     a.notify(b)

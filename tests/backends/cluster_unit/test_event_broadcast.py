@@ -12,7 +12,7 @@ from somart.core.protocols.wire.messages import Signal
 from somart.core.txn.event_hub import Event, EventHub
 
 
-class Node:
+class Broadcaster:
     def __init__(self, name: str, boot: int = 1) -> None:
         self.sent: list[tuple[str, Signal]] = []
         self.context = context = SimpleNamespace(
@@ -26,7 +26,7 @@ class Node:
 
 
 def test_an_event_goes_to_every_linked_node_with_its_arguments() -> None:
-    one, other = Node("a~1"), Node("b~1")
+    one, other = Broadcaster("a~1"), Broadcaster("b~1")
 
     async def run() -> None:
         with other.hub.subscribe() as feed:
@@ -44,7 +44,11 @@ def test_an_event_goes_to_every_linked_node_with_its_arguments() -> None:
 
 
 def test_event_numbers_continue_after_a_restart() -> None:
-    before, after, other = Node("a~1", boot=1), Node("a~1", boot=2), Node("b~1")
+    before, after, other = (
+        Broadcaster("a~1", boot=1),
+        Broadcaster("a~1", boot=2),
+        Broadcaster("b~1"),
+    )
     before.hub.deliver([Event("x", ())])
     after.hub.deliver([Event("y", ())])
 
@@ -58,7 +62,7 @@ def test_event_numbers_continue_after_a_restart() -> None:
 
 
 def test_events_lost_in_a_partition_are_reported_as_a_gap() -> None:
-    one, other = Node("a~1"), Node("b~1")
+    one, other = Broadcaster("a~1"), Broadcaster("b~1")
     for name in ("x", "lost", "y", "z"):
         one.context.linked = {} if name == "lost" else {"b": True}
         one.hub.deliver([Event(name, ())])

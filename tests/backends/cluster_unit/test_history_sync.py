@@ -12,7 +12,7 @@ from somart import SomaError
 from somart.core.backends.history.history_rows import KEEP
 from somart.core.protocols.wire.messages import VersionWire, Write, _Message
 from somart.core.storage.entities import HistoryRecord
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 NAMES = "abc"
 DEEDS = st.one_of(
@@ -33,11 +33,11 @@ class EarlierWrite(_Message, frozen=True):
     expires: int = 0
 
 
-def history(node: Node, entity: str) -> list[HistoryRecord]:
+def history(node: EngineNode, entity: str) -> list[HistoryRecord]:
     return node.app.Shop.soma_bound[0].entities.past.of(entity, node.engine.clock())
 
 
-def move(node: Node, entity: str) -> None:
+def move(node: EngineNode, entity: str) -> None:
     for state in ("paid", "sent"):
         try:
             node.call("move", entity, state)
@@ -46,20 +46,20 @@ def move(node: Node, entity: str) -> None:
         return
 
 
-def stream(node: Node, other: Node) -> list[tuple[str, str]]:
+def stream(node: EngineNode, other: EngineNode) -> list[tuple[str, str]]:
     """Gives another node all batches, again or not; says which histories that one lacks then."""
     return [one for batch in node.batches for one in other.replica.merge(batch).lacking]
 
 
 @settings(deadline=None, max_examples=25)
-@given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.notify, stream]))
+@given(st.lists(DEEDS, max_size=20), st.sampled_from([EngineNode.notify, stream]))
 def test_histories_converge(actions: list[tuple[str, str]], notify) -> None:
     clock = ManualClock()
-    nodes = {name: Node(name, clock=clock) for name in NAMES}
+    nodes = {name: EngineNode(name, clock=clock) for name in NAMES}
     for number, (name, action) in enumerate(actions):
         clock.now += number % 2
         if action.isupper():
-            (notify if number % 3 else Node.notify)(nodes[name], nodes[action.lower()])
+            (notify if number % 3 else EngineNode.notify)(nodes[name], nodes[action.lower()])
         else:
             move(nodes[name], action)
     for _ in NAMES:
@@ -75,7 +75,7 @@ def test_histories_converge(actions: list[tuple[str, str]], notify) -> None:
 
 
 def test_history_order_survives_a_slow_clock() -> None:
-    node, late = Node("a"), Node("b")
+    node, late = EngineNode("a"), EngineNode("b")
     node.clock.now += 5_000
     move(node, "o1")
     assert stream(node, late) == []
@@ -85,7 +85,7 @@ def test_history_order_survives_a_slow_clock() -> None:
 
 
 def test_a_batch_reveals_a_missed_transition() -> None:
-    node, other = Node("a"), Node("b")
+    node, other = EngineNode("a"), EngineNode("b")
     move(node, "o1")
     move(node, "o1")
     del node.batches[0]
@@ -94,17 +94,17 @@ def test_a_batch_reveals_a_missed_transition() -> None:
 
 
 def test_a_history_that_came_from_another_node_is_stored(tmp_path: Path) -> None:
-    node, other = Node("a"), Node("b", tmp_path)
+    node, other = EngineNode("a"), EngineNode("b", tmp_path)
     node.call("move", "o1", "paid")
     node.notify(other)
     other.close()
-    again = Node("b", tmp_path)
+    again = EngineNode("b", tmp_path)
     assert history(again, "o1") == history(node, "o1") != []
     again.close()
 
 
 def test_nodes_with_and_without_histories_interoperate() -> None:
-    node, other = Node("a"), Node("b")
+    node, other = EngineNode("a"), EngineNode("b")
     node.call("move", "o1", "paid")
     [[write]] = node.batches
     earlier = msgspec.msgpack.decode(msgspec.msgpack.encode(write), type=EarlierWrite)

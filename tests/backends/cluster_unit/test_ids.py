@@ -26,7 +26,7 @@ from somart.core.protocols.id_ranges import (
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.io_actions import Send
 from somart.core.protocols.wire.messages import IdBlock, IdRequest, Message
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 COUNTER = "Shop.#next_id"
 
@@ -423,11 +423,11 @@ def test_no_id_is_allocated_twice(seed: int, count: int) -> None:
 
 @pytest.mark.slow
 def test_ids_continue_after_a_restart(tmp_path: Path) -> None:
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.engine.shared.ids.init_as_founder()
     assert [node.call("fresh") for _ in range(70)] == list(range(1, 71))
     node.close()
-    again = Node("a", tmp_path)
+    again = EngineNode("a", tmp_path)
     again.engine.shared.ids.init_as_founder()
     assert again.call("fresh") == 71
     again.close()

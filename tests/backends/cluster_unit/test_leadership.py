@@ -37,7 +37,7 @@ def timer(kind: str, consistency: str | None, milliseconds: int = 1_000) -> Time
     return Timer(cell, info, "Made._every_1", f"Made: {info.title} #1", served=served)
 
 
-class Node:
+class StubbedLeadership:
     """A leadership with made-up consensus and membership."""
 
     def __init__(self, started: int = 1_000_000) -> None:
@@ -60,21 +60,21 @@ class Node:
 
 
 def test_a_cell_without_scale_runs_its_blocks_on_every_node() -> None:
-    node = Node()
+    node = StubbedLeadership()
     node.leader, node.service.leads = "b", False
     assert node.gate.judge(timer("every", None), None) == RUN
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "causal"])
 def test_without_consensus_the_lowest_live_id_runs_timers(consistency: str) -> None:
-    node = Node()
+    node = StubbedLeadership()
     assert node.gate.judge(timer("every", consistency), None) == RUN
     node.leader = "0"
     assert node.gate.judge(timer("every", consistency), None) == SKIP
 
 
 def test_an_after_timer_waits_until_this_node_leads() -> None:
-    node = Node()
+    node = StubbedLeadership()
     node.leader = "0"
     block = timer("after", "eventual")
     assert node.gate.judge(block, None) == LATER
@@ -86,7 +86,7 @@ def test_an_after_timer_waits_until_this_node_leads() -> None:
 
 def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
     """That tick shows the leader at the first due time that this due time counts."""
-    node = Node()
+    node = StubbedLeadership()
     block = timer("every", "strong", 60_000)
     node.clock.now += 320
     assert node.gate.judge(block, None)[:3] == (False, ("Made._every_1", 1_000_320, 4, 0), 500)
@@ -97,7 +97,7 @@ def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
 
 
 def test_ticks_are_aligned_and_each_runs_once() -> None:
-    node = Node()
+    node = StubbedLeadership()
     block = timer("every", "strong")
     node.ticks["Made._every_1"] = (1_000_000, 4)
     early = node.gate.judge(block, None)
@@ -109,7 +109,7 @@ def test_ticks_are_aligned_and_each_runs_once() -> None:
 
 
 def test_leaders_with_skewed_clocks_agree_on_due_times() -> None:
-    old, new = Node(), Node()
+    old, new = StubbedLeadership(), StubbedLeadership()
     old.clock.now, new.clock.now = 1_000_010, 1_000_900
     old.ticks["Made._every_1"] = new.ticks["Made._every_1"] = (999_000, 3)
     block = timer("every", "strong")
@@ -138,7 +138,7 @@ def test_leaders_agree_on_calendar_times() -> None:
 
 
 def test_a_new_leader_catches_up_missed_runs_in_order() -> None:
-    node = Node()
+    node = StubbedLeadership()
     node.ticks["Made._every_1"] = (1_000_000, 3)
     node.clock.now += 3_500
     served = []
@@ -150,7 +150,7 @@ def test_a_new_leader_catches_up_missed_runs_in_order() -> None:
 
 
 def test_missed_runs_older_than_the_limit_are_skipped() -> None:
-    node = Node()
+    node = StubbedLeadership()
     node.ticks["Made._every_1"] = (1_000_000, 3)
     node.clock.now += 10 * CATCH_UP_MS + 10
     verdict = node.gate.judge(timer("every", "strong"), None)
@@ -160,14 +160,14 @@ def test_missed_runs_older_than_the_limit_are_skipped() -> None:
 
 
 def test_a_follower_runs_no_fenced_timer() -> None:
-    node = Node()
+    node = StubbedLeadership()
     node.service.leads = False
     assert not node.gate.judge(timer("every", "strong"), None).run
     assert node.gate.judge(timer("after", "strong"), None) == LATER
 
 
 def test_a_fenced_after_timer_runs_once_for_all_live_nodes() -> None:
-    node = Node()
+    node = StubbedLeadership()
     block = timer("after", "strong")
     node.clock.now += 5
     verdict = node.gate.judge(block, None)
@@ -178,14 +178,14 @@ def test_a_fenced_after_timer_runs_once_for_all_live_nodes() -> None:
 
 def test_a_late_joiner_does_not_repeat_an_after_timer() -> None:
     """Not even if it becomes leader. After all nodes have stopped, the block runs again."""
-    first, block = Node(), timer("after", "strong")
+    first, block = StubbedLeadership(), timer("after", "strong")
     verdict = first.gate.judge(block, None)
     first.gate.finished(block, None)
     assert not first.schedules.announcements(), "it has failed, and is left to the next leader"
     assert verdict.tick is not None
     first.ticks["Made._every_1"] = verdict.tick[1:3]
     first.gate.finished(block, None)
-    late = Node(started=first.clock.now + 60_000)
+    late = StubbedLeadership(started=first.clock.now + 60_000)
     late.ticks = first.ticks
     assert late.gate.judge(block, None).run
     for message in first.schedules.announcements():

@@ -17,7 +17,7 @@ from somart.core.base import limits
 from somart.core.model.program_spec import ScaleSpec
 from somart.core.protocols.wire.messages import Write
 from somart.core.values import Value
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 from tests.support.engine_shells import Bystander
 
 STOCK = "Shop.stock"
@@ -26,7 +26,7 @@ STOCK = "Shop.stock"
 class Owners:
     """A stand-in for the core, with all keys on one other node."""
 
-    def __init__(self, owner: Node) -> None:
+    def __init__(self, owner: EngineNode) -> None:
         self.owner = owner
         self.asked: list[str] = []
         self.late: list[Callable[[], None]] = []
@@ -61,14 +61,14 @@ class Owners:
         answer(sum(replica.count(table, segment) for segment in replica.segments(table)))
 
 
-def pair(folder: Path | None = None) -> tuple[Node, Node, Owners]:
-    owner, node = Node("b"), Node("a", folder)
+def pair(folder: Path | None = None) -> tuple[EngineNode, EngineNode, Owners]:
+    owner, node = EngineNode("b"), EngineNode("a", folder)
     owners = Owners(owner)
     node.engine.remote_fetcher.attach(owners, node.replica)
     return node, owner, owners
 
 
-def inside(node: Node, body: Callable[[Any], Any]) -> Any:
+def inside(node: EngineNode, body: Callable[[Any], Any]) -> Any:
     async def run() -> Any:
         return await body(node.app.Shop.stock)  # type: ignore[attr-defined]
 
@@ -162,7 +162,7 @@ def test_increments_continue_after_a_key_is_handed_off(tmp_path: Path) -> None:
     node.engine.flush()
     assert node.replica.version(STOCK, "k") is None
     node.close()
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     node.engine.remote_fetcher.attach(owners, node.replica)
     assert owners.owner.replica.writes_of(STOCK, ["k"]) == stale  # it has not heard of it yet
     node.call("add", "stock", "k", 7)
@@ -256,7 +256,7 @@ class Counter(Cell):
 def counter() -> tuple[App, Owners]:
     spec = ProgramSpec("counter", (Counter,))
     engine = ClusterEngine(spec, "a", clock=ManualClock(), host=Bystander())
-    app, owners = App(spec, engine), Owners(Node("b"))
+    app, owners = App(spec, engine), Owners(EngineNode("b"))
     engine.remote_fetcher.attach(owners, engine.shared.replica)
     return app, owners
 

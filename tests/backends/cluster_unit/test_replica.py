@@ -15,24 +15,24 @@ from somart.cluster.eventual.version_table import fingerprint
 from somart.core.protocols.conflict_resolution import HlcTimestamp
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.messages import VersionWire, Write
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 NOTES, STOCK, BRIEF, TRAIL = "Shop.notes", "Shop.stock", "Shop.brief", "Shop.trail#log"
 
 
-def two() -> tuple[Node, Node]:
+def two() -> tuple[EngineNode, EngineNode]:
     clock = ManualClock()
-    return Node("a", clock=clock), Node("b", clock=clock)
+    return EngineNode("a", clock=clock), EngineNode("b", clock=clock)
 
 
-def send(sender: Node, receiver: Node, table: str, *keys: str) -> MergeResult:
+def send(sender: EngineNode, receiver: EngineNode, table: str, *keys: str) -> MergeResult:
     writes = sender.replica.writes_of(table, keys)
     wire = msgspec.msgpack.encode(writes)
     return receiver.replica.merge(msgspec.msgpack.decode(wire, type=list[Write]))
 
 
 def test_table_placement() -> None:
-    node = Node("a")
+    node = EngineNode("a")
     tables = node.replica.tables
     assert "Shop.mine" not in tables
     assert {NOTES, STOCK, TRAIL, "Shop.prices#versions", "Shop.#machine.order"} < set(tables)
@@ -42,7 +42,7 @@ def test_table_placement() -> None:
 
 
 def test_digests_follow_every_change_and_vanish_with_the_last_key() -> None:
-    node = Node("a")
+    node = EngineNode("a")
     node.call("put", "notes", "k", "v")
     segment = segment_of("k")
     version = node.replica.version(NOTES, "k")
@@ -126,7 +126,7 @@ def test_a_tombstone_is_kept_until_it_is_collected() -> None:
 
 def test_a_timestamp_from_far_in_the_future_is_rejected_as_a_whole() -> None:
     a, b = two()
-    late = Node("late", clock=ManualClock(a.clock.now + MAX_CLOCK_DRIFT_MS + 5_000))
+    late = EngineNode("late", clock=ManualClock(a.clock.now + MAX_CLOCK_DRIFT_MS + 5_000))
     late.call("put", "notes", "k", "v")
     result = send(late, b, NOTES, "k")
     assert "'late~" in result.rejection
@@ -161,7 +161,7 @@ def test_expiry_needs_no_message() -> None:
 
 
 def test_a_table_that_this_program_does_not_have_is_counted() -> None:
-    node = Node("a")
+    node = EngineNode("a")
     write = Write("Other.slot", "k", VersionWire((1, 0, "b")), "int", "1")
     result = node.replica.merge([write])
     assert (result.unknown, result.applied) == (1, 0)
@@ -169,7 +169,7 @@ def test_a_table_that_this_program_does_not_have_is_counted() -> None:
 
 def test_two_states_of_one_key_in_one_merge_are_joined() -> None:
     a, b = two()
-    c = Node("c", clock=a.clock)
+    c = EngineNode("c", clock=a.clock)
     a.call("add", "stock", "k", 5)
     b.call("add", "stock", "k", 7)
     writes = a.replica.writes_of(STOCK, ["k"]) + b.replica.writes_of(STOCK, ["k"])
@@ -191,7 +191,7 @@ def test_records_join_in_the_order_of_their_timestamps() -> None:
 
 
 def test_system_rows_are_stored_atomically_with_a_merge(tmp_path: Path) -> None:
-    a, b = Node("a"), Node("b", tmp_path)
+    a, b = EngineNode("a"), EngineNode("b", tmp_path)
     a.call("put", "notes", "k", "v")
     heard: list[bool] = []
     result = b.replica.merge(a.replica.writes_of(NOTES, ["k"]), {("seen", "a"): "1"})
@@ -221,7 +221,7 @@ def test_replicas_converge_after_receiving_all_writes(
     steps: list[tuple[int, str, str, int]],
 ) -> None:
     clock = ManualClock()
-    nodes = [Node(name, clock=clock) for name in "abc"]
+    nodes = [EngineNode(name, clock=clock) for name in "abc"]
     for index, action, key, amount in steps:
         node = nodes[index]
         if action == "tell":
@@ -237,7 +237,7 @@ def test_replicas_converge_after_receiving_all_writes(
 
 def test_an_increment_after_tombstone_collection_is_not_deleted_again(tmp_path: Path) -> None:
     clock = ManualClock()
-    a, b = Node("a", tmp_path, clock), Node("b", clock=clock)
+    a, b = EngineNode("a", tmp_path, clock), EngineNode("b", clock=clock)
     a.call("add", "stock", "k", 5)
     a.call("cut", "stock", "k")
     a.notify(b)
@@ -247,7 +247,7 @@ def test_an_increment_after_tombstone_collection_is_not_deleted_again(tmp_path: 
     a.call("add", "stock", "k", 7)
     a.engine.flush()
     a.close()
-    a = Node("a", tmp_path, clock)
+    a = EngineNode("a", tmp_path, clock)
     send(a, b, STOCK, "k")
     assert b.call("get", "stock", "k") is None  # it has yet to forget
     assert a.replica.merge(deleted).applied == 0
@@ -263,7 +263,7 @@ def test_an_increment_after_tombstone_collection_is_not_deleted_again(tmp_path: 
 
 
 def test_digests_of_visible_rows_exclude_tombstones(tmp_path: Path) -> None:
-    def of_entries(node: Node) -> dict[int, int]:
+    def of_entries(node: EngineNode) -> dict[int, int]:
         found: dict[int, int] = {}
         for key in [f"k{n}" for n in range(30)]:
             version = node.replica.version(NOTES, key)
@@ -272,12 +272,12 @@ def test_digests_of_visible_rows_exclude_tombstones(tmp_path: Path) -> None:
                 found[segment] = found.get(segment, 0) ^ fingerprint(NOTES, key, version)
         return found
 
-    def told(node: Node) -> dict[int, int]:
+    def told(node: EngineNode) -> dict[int, int]:
         return {
             segment: digest for segment, digest in node.replica.present(NOTES).items() if digest
         }
 
-    node = Node("a", tmp_path)
+    node = EngineNode("a", tmp_path)
     for n in range(30):
         node.call("put", "notes", f"k{n}", "v")
     for n in range(0, 30, 2):
@@ -288,7 +288,7 @@ def test_digests_of_visible_rows_exclude_tombstones(tmp_path: Path) -> None:
     node.replica.forget(NOTES, ["k1", "k2", "k4"])
     assert told(node) == of_entries(node)
     node.close()
-    again = Node("a", tmp_path)
+    again = EngineNode("a", tmp_path)
     again.call("get", "notes", "k3")
     assert told(again) == of_entries(again)
     assert len(told(again)) > 10

@@ -10,7 +10,7 @@ import pytest
 
 from somart.core.backends.tables.durable_table import StoredTable
 from somart.core.base import limits
-from tests.backends.cluster_unit.cluster_cells import ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 NO_CACHE = 1
 KEYS = ("a", "b", "c", "d")
@@ -21,8 +21,8 @@ class World:
 
     def __init__(self, folder: Path, cache: int) -> None:
         self.folder, self.cache, self.clock = folder, cache, ManualClock()
-        self.there = Node("there", clock=self.clock)
-        self.here = Node("here", folder, self.clock, cache)
+        self.there = EngineNode("there", clock=self.clock)
+        self.here = EngineNode("here", folder, self.clock, cache)
 
     def step(self, rng: Random) -> Any:
         node = rng.choice((self.here, self.here, self.there))
@@ -50,7 +50,7 @@ class World:
                 return self.here.replica.forget("Shop.stock", [key])
             case _:
                 self.here.close()
-                self.here = Node("here", self.folder, self.clock, self.cache)
+                self.here = EngineNode("here", self.folder, self.clock, self.cache)
                 return None
 
     def seen(self) -> list[Any]:

@@ -13,7 +13,7 @@ from somart.core.errors import TOO_LARGE
 from somart.core.http.routes.response_builder import error_reply
 from somart.core.protocols.wire.raft_messages import Heartbeat
 from somart.core.values import Value
-from tests.backends.cluster_unit.cluster_cells import Node
+from tests.backends.cluster_unit.cluster_cells import EngineNode
 from tests.backends.cluster_unit.solo_group import Bank, Solo, solo
 
 
@@ -88,7 +88,7 @@ def test_replicated_bytes_are_checked_before_the_commit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "REPLICATED_BYTES", 2**20)
-    node = Node("a")
+    node = EngineNode("a")
     node.call("put", "notes", "x", "before")
     for text in ("x" * 2**20, "é" * 2**19):
         with pytest.raises(SomaError) as caught:

@@ -30,7 +30,7 @@ from somart.core.protocols.wire.messages import VersionWire, Write
 from somart.sim.disk import SimulatedDisk
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
-from tests.backends.cluster_unit.cluster_cells import SHOP, ManualClock, Node
+from tests.backends.cluster_unit.cluster_cells import SHOP, EngineNode, ManualClock
 
 NOTES, BRIEF, STOCK, TRAIL = "Shop.notes", "Shop.brief", "Shop.stock", "Shop.trail#log"
 KEYS = ["", ":", "!", "a\0b", "é", "😀", "__x", "key7834", "key8413", *"abcdefgh"]
@@ -42,17 +42,17 @@ def cache_for(versions: int) -> int:
     return max(1, versions * 4 * VERSION_BYTES)
 
 
-def versions_of(node: Node, table: str) -> VersionTable:
+def versions_of(node: EngineNode, table: str) -> VersionTable:
     found = node.engine.shared.replicated(table)
     assert found is not None
     return found[1]
 
 
-def on_disk(node: Node, table: str = NOTES) -> bool:
+def on_disk(node: EngineNode, table: str = NOTES) -> bool:
     return isinstance(versions_of(node, table), VersionsOnDisk)
 
 
-def known(node: Node, table: str) -> list[Any]:
+def known(node: EngineNode, table: str) -> list[Any]:
     """All that replication can ask of a table's versions."""
     versions = versions_of(node, table)
     segments = versions.segments()
@@ -83,7 +83,7 @@ class Twins(RuleBasedStateMachine):
 
     def start(self, room: int) -> None:
         self.nodes = [
-            Node("n", Path("data"), self.clock, cache, LocalDisk(lambda *_, d=disk: d.open()))
+            EngineNode("n", Path("data"), self.clock, cache, LocalDisk(lambda *_, d=disk: d.open()))
             for cache, disk in zip((cache_for(room), limits.CACHE_BYTES), self.disks, strict=True)
         ]
 
@@ -205,8 +205,8 @@ def test_rare_interleavings(story: str) -> None:
 SMALL = cache_for(40)
 
 
-def filled(folder: Path, cache: int, keys: int = 300) -> Node:
-    node = Node("n", folder, cache=cache)
+def filled(folder: Path, cache: int, keys: int = 300) -> EngineNode:
+    node = EngineNode("n", folder, cache=cache)
     for first in range(0, keys, 20):
         values = ((n, "v" if n % 7 else None) for n in range(first, first + 20))
         node.replica.merge([write(NOTES, f"key{n}", 1 + n, value) for n, value in values])
@@ -238,7 +238,7 @@ def test_startup_loads_digests_but_no_versions(
         before = known(node, NOTES)
     for _ in range(2):
         statements.clear()
-        with closing(Node("n", tmp_path, cache=SMALL)) as node:
+        with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
             assert node.replica.digests(NOTES) == before[0]
             assert sum(statements) < len(before[0]) + 100
             assert node.engine.local.commits.last == 1, "nothing is copied"
@@ -255,7 +255,7 @@ def test_a_missing_version_index_is_built_at_startup(
             node.call("say", str(line))
         assert not on_disk(node)
         before = [known(node, table) for table in (NOTES, TRAIL)]
-    with closing(Node("n", tmp_path, cache=SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
         assert on_disk(node)
         assert on_disk(node, TRAIL)
         assert [known(node, table) for table in (NOTES, TRAIL)] == before
@@ -276,13 +276,13 @@ def test_an_interrupted_version_index_is_rebuilt(
         patch.setattr(VersionsOnDisk, "stored", fail)
         if killed:  # then the first page is not cleaned up
             patch.setattr(Database, "rewrite", fail)
-        with closing(Node("n", tmp_path, cache=SMALL)) as node:
+        with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
             assert not on_disk(node)
             assert bool(list(node.engine.shared.stored_rows(f"versions.{NOTES}"))) == killed
             assert known(node, NOTES) == before
             node.replica.forget(NOTES, [f"key{n}" for n in range(16)])
             before = known(node, NOTES)
-    with closing(Node("n", tmp_path, cache=SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
         assert on_disk(node)
         assert known(node, NOTES) == before
 
@@ -294,7 +294,7 @@ def test_an_older_release_invalidates_the_version_index(tmp_path: Path) -> None:
         names = dict(file.execute("SELECT name, tbl FROM soma_tables"))
         file.execute(f'UPDATE "{names["#cluster.node"]}" SET value = \'99\' WHERE key = \'boot\'')
         file.execute(f'UPDATE "{names[NOTES + "#stamps"]}" SET value = \'777 0 old~1\'')
-    with closing(Node("n", tmp_path, cache=SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
         assert on_disk(node)
         assert node.replica.version(NOTES, "key1") == (HlcTimestamp(777, 0, "old~1"), None)
 
@@ -303,7 +303,7 @@ def test_standalone_use_invalidates_the_version_index(tmp_path: Path) -> None:
     filled(tmp_path, SMALL).close()
     with App(SHOP, StandaloneEngine(tmp_path)) as app:
         app.call("Shop", "put", ("notes", "alone", "x"))
-    with closing(Node("n", tmp_path, cache=SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
         assert on_disk(node)
         assert node.replica.version(NOTES, "alone") is not None
 
@@ -322,10 +322,10 @@ def test_expired_versions_are_deleted_in_chunks(
 ) -> None:
     monkeypatch.setattr(disk_versions, "EXPIRED_AT_ONCE", 40)
     clock = ManualClock()
-    with closing(Node("n", tmp_path, clock, SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, clock, SMALL)) as node:
         node.replica.merge([write(BRIEF, str(n), 1, "v", clock.now + 9) for n in range(100)])
     clock.now += 1_000_000
-    with closing(Node("n", tmp_path, clock, SMALL)) as node:
+    with closing(EngineNode("n", tmp_path, clock, SMALL)) as node:
         assert [node.replica.expire() for _ in range(4)] == [40, 40, 20, 0]
         assert not node.replica.digests(BRIEF)
 
@@ -349,6 +349,6 @@ def test_a_backup_has_point_in_time_versions_and_remote_rows(cache: int, tmp_pat
         merge_writes(next(part for part in copy.parts if part.table.name == NOTES), others)
         (tmp_path / "backup").write_bytes(b"".join(copy.chunks()))
     restore(tmp_path / "backup", tmp_path / "restored")
-    with closing(Node("m", tmp_path / "restored", cache=cache)) as node:
+    with closing(EngineNode("m", tmp_path / "restored", cache=cache)) as node:
         assert node.call("everything", "notes") == expected[1]
         assert known(node, NOTES) == expected[0]

@@ -99,7 +99,7 @@ def run(test: Callable[[], Awaitable[None]], seconds: float = 60) -> None:
 
 
 @dataclass
-class Node:
+class EtcdApp:
     app: App
     etcd: EtcdBackend
     scope: trio.CancelScope
@@ -129,13 +129,13 @@ async def nodes(
     first: int = 0,
     access: EtcdOptions | None = None,
     wait: bool = True,
-) -> AsyncIterator[list[Node]]:
+) -> AsyncIterator[list[EtcdApp]]:
     """Some nodes of a program, named by numbers from `first` on; with `wait`, once they have loaded
     what etcd has; with `rotate` they begin with different members, with the files and the user of
     `access`."""
     listed = tuple(parse_endpoint(one) for one in endpoints)
     place = prefix or fresh_prefix()
-    found: list[Node] = []
+    found: list[EtcdApp] = []
     async with trio.open_nursery() as nursery:
         for index in range(first, first + number):
             notes: list[str] = []
@@ -147,7 +147,7 @@ async def nodes(
             engine = ClusterEngine(spec, f"n{index}", data, host=Bystander(), coordinator=etcd)
             app = App(spec, engine)
             scope = await nursery.start(_run, etcd)
-            found.append(Node(app, etcd, scope, notes))
+            found.append(EtcdApp(app, etcd, scope, notes))
         if wait:
             for node in found:
                 with trio.fail_after(60):

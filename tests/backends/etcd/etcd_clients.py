@@ -14,7 +14,7 @@ from somart import SomaError
 from somart.core.errors import CONFLICT, NO_QUORUM
 from somart.core.errors import UNKNOWN as NOBODY_KNOWS
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, freeze
-from tests.backends.etcd.etcd_apps import Node
+from tests.backends.etcd.etcd_apps import EtcdApp
 from tests.system.simulation.history_checker import find_history_violations
 
 REGISTERS, STORE, LISTS, LIVES = "registers", "store", "list transactions", "lifecycles"
@@ -69,7 +69,7 @@ def _both(key: str, other: str) -> FieldFilter:
 class Clients:
     """They call nodes that live, one call each at a time, as many calls as they are allowed."""
 
-    nodes: list[Node]
+    nodes: list[EtcdApp]
     rng: Random = field(default_factory=lambda: Random(1))
     calls: dict[str, list[HistoryCall]] = field(
         default_factory=lambda: {name: [] for name in INITIAL}
@@ -127,7 +127,7 @@ class Clients:
             return FieldFilter(LIVES, ("status", id), "status", [id])
         return FieldFilter(LIVES, ("move", id, source, target), "move", [id, source, target])
 
-    async def _one(self, process: int, node: Node, asked: FieldFilter) -> bool:
+    async def _one(self, process: int, node: EtcdApp, asked: FieldFilter) -> bool:
         """Whether the client has learned what became of its call."""
         began, outcome, result = _now(), UNKNOWN, None
         try:
@@ -159,7 +159,7 @@ class Clients:
             case ("cas", key, _, new) if result:
                 self._seen[key] = new
 
-    async def read_all(self, node: Node) -> None:
+    async def read_all(self, node: EtcdApp) -> None:
         """Reads everything, so that what is lost is missed."""
         process = next(self._processes)
         await self._one(process, node, _look())

@@ -3,8 +3,8 @@
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import PACKAGE, Cluster, build
 from tests.backends.etcd.etcd_members import needs_etcd
+from tests.support.clusters import PACKAGE, Cluster, build
 
 SOURCE = """cell A {
     memory { m: Map<String, Int> [persistent] }

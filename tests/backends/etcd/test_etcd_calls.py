@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.backends.etcd.etcd_members import Members, needs_etcd
-from tests.backends.etcd.etcd_processes import MANIFEST, Served
+from tests.backends.etcd.etcd_processes import MANIFEST, EtcdNode
 from tests.compiler.cli.provider import provider
 
 pytestmark = [pytest.mark.slow, needs_etcd]
@@ -35,14 +35,14 @@ cell Shop {
 
 def test_another_node_pays_when_the_first_one_dies(tmp_path: Path, three: Members) -> None:
     orders = [f"o{number}" for number in range(24)]
-    found: list[Served] = []
+    found: list[EtcdNode] = []
     with provider() as bank:
         (tmp_path / "app.cell").write_text(SHOP.replace("URL", bank.url), encoding="utf-8")
         (tmp_path / "soma.toml").write_text(
             MANIFEST.replace("pricing", "shop").replace("processes", "calls"), encoding="utf-8"
         )
         try:
-            found += [Served(tmp_path, name, three.endpoints) for name in ("n1", "n2")]
+            found += [EtcdNode(tmp_path, name, three.endpoints) for name in ("n1", "n2")]
             first, second = found
             bank.open.clear()
             for order in orders:

@@ -12,11 +12,11 @@ import trio
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import UNKNOWN
-from tests.backends.etcd.etcd_apps import Node, nodes, run
+from tests.backends.etcd.etcd_apps import EtcdApp, nodes, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
-from tests.backends.etcd.etcd_processes import _PAUSE, MANIFEST, Served
+from tests.backends.etcd.etcd_processes import MANIFEST, EtcdNode
 from tests.support.paths import TESTS
-from tests.support.waiting import until
+from tests.support.waiting import until, wait_until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -28,7 +28,7 @@ def test_no_acknowledged_increment_is_lost_when_a_member_fails(
     async def test() -> None:
         acknowledged, unknown = 0, 0
 
-        async def add(node: Node, times: int) -> None:
+        async def add(node: EtcdApp, times: int) -> None:
             nonlocal acknowledged, unknown
             for _ in range(times):
                 try:
@@ -87,15 +87,15 @@ def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, thre
     source = (TESTS / "programs" / "pricing" / "app.cell").read_text("utf-8")
     (tmp_path / "app.cell").write_text(source, encoding="utf-8")
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
-    found: list[Served] = []
+    found: list[EtcdNode] = []
     try:
-        found += [Served(tmp_path, name, three.endpoints) for name in ("n1", "n2")]
+        found += [EtcdNode(tmp_path, name, three.endpoints) for name in ("n1", "n2")]
         first, second = found
         trade = {"id": "T1", "symbol": "ACME", "quantity": 10, "price": 5.0}
         assert first.call("book_trade", data=trade)[0] == 200
         assert second.call("confirm", id="T1")[1]["status"] == "confirmed"
         assert first.call("trade", id="T1")[1]["status"] == "confirmed"
-        status = second.get("/__soma/cluster")[1]
+        status = second.status()
         assert status["leader"] == "n1"
         assert list(status["etcd"]["nodes"]) == ["n1", "n2"]
         moved = first.repeat("k1", "book_trade", data={"id": "T2", "symbol": "B"})
@@ -103,14 +103,12 @@ def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, thre
         assert second.repeat("k1", "book_trade", data={"id": "T2", "symbol": "B"}) == moved
         first.kill()
         assert second.call("execute", id="T1")[1]["status"] == "executed"
-        for _ in range(1_000):  # until the lease of the first one has run out
-            status = second.get("/__soma/cluster")[1]
-            if status["leader"] == "n2" and list(status["etcd"]["nodes"]) == ["n2"]:
-                break
-            _PAUSE.wait(0.02)
+        wait_until(lambda: list(second.status()["etcd"]["nodes"]) == ["n2"], "n1's lease ends")
+        wait_until(lambda: second.status()["leader"] == "n2", "n2 leads")
+        status = second.status()
         assert status["leader"] == "n2"
         assert list(status["etcd"]["nodes"]) == ["n2"]
-        found.append(Served(tmp_path, "n1", three.endpoints))
+        found.append(EtcdNode(tmp_path, "n1", three.endpoints))
         assert found[-1].call("trade", id="T1")[1]["status"] == "executed"
     finally:
         for node in found:
@@ -135,15 +133,14 @@ def test_a_node_warns_unless_its_sessions_are_shared(
     (tmp_path / "soma.toml").write_text(manifest, encoding="utf-8")
     with ExitStack() as running:
 
-        def serve(name: str, *options: str) -> Served:
-            node = Served(tmp_path, name, three.endpoints, *options)
+        def serve(name: str, *options: str) -> EtcdNode:
+            node = EtcdNode(tmp_path, name, three.endpoints, *options)
             running.callback(node.kill)
             return node
 
         alone = serve("n1")
         assert re.search(r"warning: .*sessions are not valid.*\[auth\] secret", alone.log)
-        (bus,) = re.findall(r"bus: listening on :(\d+)", alone.log)
-        assert "sessions" not in serve("n2", "--join", f"localhost:{bus}").log
+        assert "sessions" not in serve("n2", "--join", f"localhost:{alone.bus_port}").log
         monkeypatch.setenv("SESSION_SECRET", "x" * 32)
         manifest += '[auth]\nsecret = "env:SESSION_SECRET"\n'
         (tmp_path / "soma.toml").write_text(manifest, encoding="utf-8")

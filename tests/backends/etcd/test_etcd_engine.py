@@ -18,14 +18,14 @@ from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.client import EtcdClient, from_wire, to_wire
 from somart.etcd.transaction_order import EtcdTimeouts
 from tests.backends.cluster.on_call_program import ON_CALL, reject_one_of_each_pair
-from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, program, run
+from tests.backends.etcd.etcd_apps import EtcdApp, fresh_prefix, nodes, program, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
 
-async def call(node: Node, handler: str, *args: Any) -> Any:
+async def call(node: EtcdApp, handler: str, *args: Any) -> Any:
     return await node.app.invoke("Bank", handler, list(args))
 
 
@@ -84,14 +84,14 @@ def test_transfers_keep_the_total_at_every_read(spec: ProgramSpec, member: Membe
         names = ["a", "b", "c", "d"]
         totals: list[int] = []
 
-        async def mover(node: Node, shift: int) -> None:
+        async def mover(node: EtcdApp, shift: int) -> None:
             for step in range(15):
                 source, target = names[(step + shift) % 4], names[(step * 3 + shift + 1) % 4]
                 if source != target:
                     with suppress(SomaError):  # not enough
                         await call(node, "move", source, target, 7)
 
-        async def reader(node: Node) -> None:
+        async def reader(node: EtcdApp) -> None:
             for _ in range(15):
                 totals.append(await call(node, "total"))
 
@@ -171,7 +171,7 @@ def test_ids_are_unique_and_follow_time(spec: ProgramSpec, member: Members) -> N
     async def test() -> None:
         ids: list[int] = []
 
-        async def take(node: Node) -> None:
+        async def take(node: EtcdApp) -> None:
             for _ in range(60):
                 ids.append(await call(node, "number"))
 
@@ -299,7 +299,7 @@ def test_pending_requests_fail_when_the_node_stops(spec: ProgramSpec, tmp_path: 
     async def test() -> None:
         kinds: dict[str, str] = {}
 
-        async def ask(node: Node, handler: str, *args: Any) -> None:
+        async def ask(node: EtcdApp, handler: str, *args: Any) -> None:
             with pytest.raises(SomaError) as told:
                 await call(node, handler, *args)
             kinds[handler] = told.value.kind
@@ -408,7 +408,7 @@ def test_ticks_are_fenced_by_the_leaders_term(spec: ProgramSpec, member: Members
             leads, follows = (a, b) if a.etcd.fence().leads else (b, a)
             assert not follows.etcd.fence().leads
 
-            async def tick(node: Node, due: int, term: int) -> None:
+            async def tick(node: EtcdApp, due: int, term: int) -> None:
                 token = TICK.set(Tick("Bank.every", due, term))
                 try:
                     await call(node, "add", "ticks", 1)
@@ -479,7 +479,7 @@ def test_bytes_are_stored_and_replicated(tmp_path: Path, member: Members) -> Non
     pictures = {"small": b"\xff\x00{", "large": bytes(range(256)) * 2_000}
     spec, prefix = program(file), fresh_prefix()
 
-    async def kept(node: Node) -> dict[str, Any]:
+    async def kept(node: EtcdApp) -> dict[str, Any]:
         return {name: await node.app.invoke("Album", "get", [name]) for name in pictures}
 
     async def test() -> None:

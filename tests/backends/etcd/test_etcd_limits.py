@@ -14,7 +14,7 @@ from somart import ProgramSpec, SomaError
 from somart.core.errors import NO_QUORUM, UNKNOWN
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd.client import EtcdClient, to_wire
-from tests.backends.etcd.etcd_apps import Node, nodes, run
+from tests.backends.etcd.etcd_apps import EtcdApp, nodes, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
 
 pytestmark = [pytest.mark.slow, needs_etcd]
@@ -36,10 +36,10 @@ def on_member(folder: Path, flag: str, value: int, spec: ProgramSpec, test: Test
         member.close()
 
 
-Test = Callable[[Node, EtcdClient], Awaitable[None]]
+Test = Callable[[EtcdApp, EtcdClient], Awaitable[None]]
 
 
-async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
+async def refused(node: EtcdApp, why: str, handler: str, *args: Any) -> None:
     """Make a call that etcd rejects immediately and definitely.
 
     On a busy machine a first attempt can go without a response, which leaves the outcome unknown.
@@ -55,7 +55,7 @@ async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
 
 
 def test_a_lower_operation_limit_is_reported(spec: ProgramSpec, tmp_path: Path) -> None:
-    async def test(node: Node, client: EtcdClient) -> None:
+    async def test(node: EtcdApp, client: EtcdClient) -> None:
         await refused(node, "too many operations in txn request", "fill", 50)
         await node.app.invoke("Bank", "fill", [5])
         assert len(await node.app.invoke("Bank", "names", [])) == 5
@@ -69,7 +69,7 @@ def test_a_lower_operation_limit_is_reported(spec: ProgramSpec, tmp_path: Path) 
 def test_a_lower_size_limit_is_reported(
     spec: ProgramSpec, tmp_path: Path, size: int, why: str
 ) -> None:
-    async def test(node: Node, client: EtcdClient) -> None:
+    async def test(node: EtcdApp, client: EtcdClient) -> None:
         await refused(node, why, "wide", "x" * size)
         await node.app.invoke("Bank", "wide", ["x" * 10_000])
         assert len(await node.app.invoke("Bank", "notes", [])) == 1
@@ -78,7 +78,7 @@ def test_a_lower_size_limit_is_reported(
 
 
 def test_an_etcd_without_space_can_be_read(spec: ProgramSpec, tmp_path: Path) -> None:
-    async def test(node: Node, client: EtcdClient) -> None:
+    async def test(node: EtcdApp, client: EtcdClient) -> None:
         await node.app.invoke("Bank", "put", ["x", 1])
         for _ in range(5):
             await node.app.invoke("Bank", "wide", ["x" * 200_000])

@@ -18,7 +18,7 @@ from somart.core.errors import NO_QUORUM
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
 from somart.etcd import connection
 from somart.etcd.client import EtcdClient, EtcdError, to_wire
-from tests.backends.etcd.etcd_apps import Node, fresh_prefix, nodes, run
+from tests.backends.etcd.etcd_apps import EtcdApp, fresh_prefix, nodes, run
 from tests.backends.etcd.etcd_members import ETCD, Members
 
 BUILT = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "soma-tests"
@@ -121,7 +121,7 @@ def test_large_rows_are_loaded_and_replicated(
     member = Members(tmp_path, 1, program=program)
     prefix, rows, size = fresh_prefix(), 12, 1_000_000
 
-    async def written(text: str, node: Node) -> None:
+    async def written(text: str, node: EtcdApp) -> None:
         await node.app.invoke("Bank", "wide", [text + "x" * size])
 
     async def test() -> None:

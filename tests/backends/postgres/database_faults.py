@@ -24,10 +24,10 @@ from tests.backends.cluster.index_probe import (
     patient_caller,
     with_probes,
 )
-from tests.backends.cluster.processes import PACKAGE, Cluster, Node, build
 from tests.backends.cluster.strong_faults import PROGRAM, killed, others, stopped
 from tests.backends.postgres.faulty_proxy import CUTS, Fault, Proxy, before_response
 from tests.backends.postgres.postgres_setups import ReplicatedServer
+from tests.support.clusters import PACKAGE, Cluster, ClusterNode, build
 from tests.support.postgres import PASSWORD, PostgresServer, database_name, url_of
 from tests.support.waiting import wait_until
 
@@ -69,7 +69,7 @@ def build_histories(folder: Path, sharded: bool = False) -> Path:
     return build(with_probes(source), folder, MANIFEST, edition=None)
 
 
-def start_nodes(cluster: Cluster, *urls: str) -> list[Node]:
+def start_nodes(cluster: Cluster, *urls: str) -> list[ClusterNode]:
     """Start one node for each URL, all at once. They forward calls as in `lossy_peers.py`."""
     path = os.pathsep.join(filter(None, [SHORT_TIMEOUTS, os.environ.get("PYTHONPATH")]))
     nodes = [
@@ -89,7 +89,7 @@ class Deployment:
 
     database: ReplicatedServer
     name: str
-    nodes: list[Node]
+    nodes: list[ClusterNode]
     proxies: dict[str, list[Proxy]]
     rng: random.Random
 
@@ -97,14 +97,14 @@ class Deployment:
     def all_urls(self) -> list[str]:
         return [url_of(self.name, *self.database.ports)]
 
-    def _pick(self) -> tuple[Node, Proxy]:
+    def _pick(self) -> tuple[ClusterNode, Proxy]:
         node = self.rng.choice(self.nodes)
         return node, self._proxy(node)
 
-    def _proxy(self, node: Node) -> Proxy:
+    def _proxy(self, node: ClusterNode) -> Proxy:
         return self.proxies[node.name][self.database.ports.index(self.database.primary.port)]
 
-    def _others_continue(self, load: Load, node: Node) -> None:
+    def _others_continue(self, load: Load, node: ClusterNode) -> None:
         load.go_on(CALLS // 2, f"without {node.name}", *others(self.nodes, [node]))
 
     def record(self, faults: Sequence[Callable[[Deployment, Load], None]]) -> Load:
@@ -183,7 +183,7 @@ def pause_node(deployed, load: Load) -> None:
         load.go_on(CALLS // 2, f"without {node.name}", *rest)
 
 
-def forwarded(nodes: Sequence[Node]) -> Counter[str]:
+def forwarded(nodes: Sequence[ClusterNode]) -> Counter[str]:
     """Return the calls that the running processes have forwarded, by result."""
     found, pattern = Counter[str](), r'^soma_forwarded_calls_total{result="(\w+)"} (\d+)'
     for node in nodes:
@@ -237,7 +237,7 @@ PLANTED_BUGS = {
 }
 
 
-def _signal_at(arm: Callable[[Fault], None], node: Node, number: signal.Signals) -> None:
+def _signal_at(arm: Callable[[Fault], None], node: ClusterNode, number: signal.Signals) -> None:
     sent = threading.Event()
 
     def send() -> None:
@@ -261,7 +261,9 @@ def deployment(package: Path, folder: Path, seed: int) -> Iterator[Deployment]:
         yield Deployment(database, name, nodes, proxies, random.Random(seed))
 
 
-def record(nodes: Sequence[Node], faults: Sequence[Callable[[Load], None]], seed: int = 1) -> Load:
+def record(
+    nodes: Sequence[ClusterNode], faults: Sequence[Callable[[Load], None]], seed: int = 1
+) -> Load:
     """Run clients before, during and after each fault, and then read everything on every node."""
     with Load(nodes, seed, f"{seed}-", CLIENTS) as load:
         load.go_on(CALLS, "before the faults", *nodes)

@@ -16,7 +16,6 @@ from pathlib import Path
 from somart.core.node.database_url import VARIABLE
 from tests.backends.cluster.history_load import Load
 from tests.backends.cluster.index_probe import fill_probes, patient_caller
-from tests.backends.cluster.processes import Cluster, Node
 from tests.backends.cluster.strong_faults import killed, others
 from tests.backends.postgres.database_faults import (
     CALLS,
@@ -27,6 +26,7 @@ from tests.backends.postgres.database_faults import (
 )
 from tests.backends.postgres.faulty_proxy import Link, Proxy
 from tests.support import forked
+from tests.support.clusters import Cluster, ClusterNode
 from tests.support.commands import SOMA
 from tests.support.postgres import PostgresServer, database_name, url_of
 from tests.support.waiting import wait_until
@@ -46,7 +46,7 @@ class ShardedDeployment:
 
     servers: list[PostgresServer]
     urls: list[str]
-    nodes: list[Node]
+    nodes: list[ClusterNode]
     proxies: dict[str, list[Proxy]]
     rng: random.Random
     added: str = ""
@@ -65,8 +65,8 @@ class ShardedDeployment:
         return load
 
     def _at(
-        self, step: str, after: bool, action: Callable[[Node, PostgresServer], None]
-    ) -> tuple[Node, PostgresServer]:
+        self, step: str, after: bool, action: Callable[[ClusterNode, PostgresServer], None]
+    ) -> tuple[ClusterNode, PostgresServer]:
         """Call `action` and cut the connection at a step of some commit. Return the two parties."""
         # The last database of a commit decides, and the others are prepared.
         node, at = self.rng.choice(self.nodes), self.rng.randrange(2) + (step == "decide")

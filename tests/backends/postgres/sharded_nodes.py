@@ -69,7 +69,7 @@ def compiled(source=BANK, edition=LATEST):
     return compile_text(source, path="bank.cell", edition=edition)
 
 
-class Node:
+class BankApp:
     def __init__(self, app, log):
         self.app, self.store, self.log = app, app.engine, log
 
@@ -89,7 +89,7 @@ async def node(urls, source=BANK, data=None, key_file=None, edition=LATEST):
     store.notify = log.append
     with App(spec, store) as app:
         async with store.running(app.events):
-            yield Node(app, log)
+            yield BankApp(app, log)
 
 
 def run(test):

@@ -27,7 +27,7 @@ def compiled(body, name="shop", edition=LATEST, types=""):
     return compile_program(loaded.program, manifest)
 
 
-class Node:
+class ShopApp:
     def __init__(self, app):
         self.app, self.store = app, app.engine
 
@@ -40,7 +40,7 @@ async def node(url, body, edition=LATEST, types="", **options):
     spec = compiled(body, edition=edition, types=types)
     with App(spec, PostgresStore(spec, DatabaseUrl(url), **options)) as app:
         async with app.engine.running(app.events):
-            yield Node(app)
+            yield ShopApp(app)
 
 
 def run(test):

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 
 PROGRAM = """
@@ -34,8 +34,8 @@ def test_a_computing_leader_keeps_its_lease(tmp_path, backend, request):
         nodes = {}
         for name in "abc":
             join = ["--join", nodes["a"].address] if nodes and not url else []
-            node = NodeProcess(tmp_path, name, url, *join, "-p", str(free_port()), program=program)
-            nodes[name] = stack.enter_context(node).ready()
+            node = ServedNode(tmp_path, name, url, *join, "-p", str(free_port()), program=program)
+            nodes[name] = stack.enter_context(node).wait_ready()
         nodes["c"].call("add", key="warm")
         before = nodes["a"].leader()
         leader, added, slowest = nodes[before], 0, 0.0

@@ -11,8 +11,8 @@ from somart.core.base import limits
 from somart.core.node.database_url import CONNECTIONS_VARIABLE, DatabaseUrl
 from somart.postgres.store.connections.connection import Connection, Pool, Statement
 from somart.postgres.store.connections.connection_limit import Use
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import node, run, sql, traffic
+from tests.support.nodes import ServedNode
 from tests.support.postgres import USER, PostgresServer
 from tests.support.waiting import until
 
@@ -165,10 +165,10 @@ def test_a_wait_for_a_connection_is_bounded(database_url, monkeypatch):
 
 
 def test_a_limit_that_is_too_low_is_rejected(tmp_path, database_url, monkeypatch):
-    with NodeProcess(tmp_path, "a", database_url, "--database-connections", "3") as process:
+    with ServedNode(tmp_path, "a", database_url, "--database-connections", "3") as process:
         assert process.process.wait(60) == 2
         assert "'3' is not a number from 4" in process.log
     monkeypatch.setenv(CONNECTIONS_VARIABLE, "many")
-    with NodeProcess(tmp_path, "b", database_url) as process:
+    with ServedNode(tmp_path, "b", database_url) as process:
         assert process.process.wait(60) == 1
         assert f"{CONNECTIONS_VARIABLE}: 'many' is not a number" in process.log

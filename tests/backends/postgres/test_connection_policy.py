@@ -8,7 +8,7 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.administration.catalog import install_schema
 from somart.postgres.store.administration.leadership import Leadership
 from somart.postgres.store.connections.connection import DatabaseError, Pool, Statement, connect
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
 
@@ -93,9 +93,9 @@ def test_a_write_outage_only_degrades_a_node(tmp_path, setting, value, cause):
     }""")
     with (
         PostgresServer() as server,
-        NodeProcess(tmp_path, "a", server.create_database(), program=program) as node,
+        ServedNode(tmp_path, "a", server.create_database(), program=program) as node,
     ):
-        node.ready()
+        node.wait_ready()
         server.configure(setting, value)
         wait_until(lambda: node.get("/__soma/ready").get("degraded"), "it is degraded")
         assert node.call("read") == 7

@@ -17,8 +17,8 @@ from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
 from somart.postgres.store.administration.conversion import StoredRow, due_row, served_row
-from tests.backends.cluster.processes import MANIFEST, Cluster, build
 from tests.support import forked
+from tests.support.clusters import MANIFEST, Cluster, build
 from tests.support.commands import SOMA, soma_exit_code
 from tests.support.paths import TESTS
 from tests.support.postgres import PASSWORD

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from tests.backends.cluster.index_probe import fill_probes, patient_caller
-from tests.backends.cluster.processes import Cluster
 from tests.backends.postgres.database_faults import (
     FAULTS,
     PLANTED_BUGS,
@@ -21,6 +20,7 @@ from tests.backends.postgres.database_faults import (
 )
 from tests.backends.postgres.postgres_setups import pgbouncer, require_tls
 from tests.backends.postgres.sharded_faults import SHARDED_FAULTS, sharded_deployment
+from tests.support.clusters import Cluster
 from tests.support.postgres import PostgresServer, database_name, url_of
 
 pytestmark = pytest.mark.slow

@@ -13,7 +13,6 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.lifespan import storage_of
 from somart.postgres.sharded.backup import database_snapshot
 from somart.postgres.store.connections.connection import connect
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import (
     BANK,
     compiled,
@@ -24,6 +23,7 @@ from tests.backends.postgres.sharded_nodes import (
     run,
     sql,
 )
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PASSWORD, PROGRAMS, PostgresServer, database_name, url_of
 from tests.support.waiting import until, wait_until
 
@@ -264,15 +264,15 @@ def test_rows_move_only_once_every_node_reaches_a_schema_that_another_role_owns(
     )
     (program := tmp_path / "app.cell").write_text(BANK)
     command = ["reshard", "--database", first, "--add", second]
-    with NodeProcess(tmp_path, "a", first, program=program) as a, monkeypatch.context() as patch:
-        a.ready().call("open", **{"from": 0, "to": 30})
+    with ServedNode(tmp_path, "a", first, program=program) as a, monkeypatch.context() as patch:
+        a.wait_ready().call("open", **{"from": 0, "to": 30})
         patch.setattr(limits, "SHARD_JOIN_SECONDS", 3)
         assert run_command(command) == 1
         assert "node 'a' cannot reach shard 2" in capsys.readouterr().err
         assert len(keys_of(first, "accounts")) == 30
         a.stop()
-    with NodeProcess(tmp_path, "b", f"{first} {second}", program=program) as b:
-        b.ready()
+    with ServedNode(tmp_path, "b", f"{first} {second}", program=program) as b:
+        b.wait_ready()
         assert run_command(command) == 0
         assert "shard 2" in capsys.readouterr().out
         assert b.call("total") == [3000, 30]
@@ -315,7 +315,7 @@ def test_an_empty_variable_causes_a_warning(monkeypatch, tmp_path, caplog):
     monkeypatch.setenv("SOMA_DATABASE_URL", "")
     storage_of(compiled(NOTES), tmp_path)
     assert "SOMA_DATABASE_URL is set but empty" in caplog.text
-    with NodeProcess(tmp_path, "a", "") as server:
+    with ServedNode(tmp_path, "a", "") as server:
         server.wait_for_log("warning: SOMA_DATABASE_URL is set but empty")
 
 
@@ -325,10 +325,10 @@ def test_a_restored_directory_is_not_silently_replaced_by_the_database(
     warning = "this node reads and writes PostgreSQL"
     backup, copy = str(tmp_path / "backup.json"), str(tmp_path / "copy")
     monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
-    with NodeProcess(tmp_path, "live", database_url) as live:
-        assert warning not in live.ready().log
+    with ServedNode(tmp_path, "live", database_url) as live:
+        assert warning not in live.wait_ready().log
         assert run_command(["backup", "-o", backup]) == 0
     assert run_command(["restore", backup, "--data", copy]) == 0
     assert "warning: unset SOMA_DATABASE_URL" in capsys.readouterr().err
-    with NodeProcess(tmp_path, "trial", database_url, "--data", copy) as trial:
-        assert warning in trial.ready().log
+    with ServedNode(tmp_path, "trial", database_url, "--data", copy) as trial:
+        assert warning in trial.wait_ready().log

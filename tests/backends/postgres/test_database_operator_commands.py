@@ -6,7 +6,7 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.people_program import ERASED, KEPT, people
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.postgres import database_name
 from tests.support.waiting import wait_until
 
@@ -17,8 +17,8 @@ pytestmark = pytest.mark.slow
 def node(tmp_path, database_url):
     program = tmp_path / "people.cell"
     program.write_text(people("replicas: 2, consistency: strong"))
-    with NodeProcess(tmp_path, "a", database_url, program=program) as started:
-        started.ready()
+    with ServedNode(tmp_path, "a", database_url, program=program) as started:
+        started.wait_ready()
         for name in (ERASED, KEPT):
             headers = {"Idempotency-Key": str(len(name))}
             assert started.request("POST", "/join", {"id": name}, headers)[0] == 200

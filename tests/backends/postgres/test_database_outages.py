@@ -11,7 +11,6 @@ import pytest
 from somart import SomaError
 from somart.core.node.database_url import VARIABLE, DatabaseUrl
 from somart.postgres.store.connections.connection import connect
-from tests.backends.cluster.processes import Cluster, Node, build
 from tests.backends.postgres.database_faults import MANIFEST, start_nodes
 from tests.backends.postgres.faulty_proxy import (
     CUTS,
@@ -20,6 +19,7 @@ from tests.backends.postgres.faulty_proxy import (
     delay_request,
     truncate_request,
 )
+from tests.support.clusters import Cluster, ClusterNode, build
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, USER, PostgresServer, database_name, url_of
 from tests.support.waiting import wait_until
@@ -52,8 +52,8 @@ class Site:
     server: PostgresServer
     database: str
     proxy: Proxy
-    node: Node
-    other: Node
+    node: ClusterNode
+    other: ClusterNode
 
     def disconnect(self):
         self.server.execute(

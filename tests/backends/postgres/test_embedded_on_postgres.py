@@ -14,7 +14,7 @@ from somart.core.base import limits
 from somart.core.operations.status.node_overview import machine_summaries
 from somart.core.txn.transaction import fetched
 from somart.embedded import open_app
-from tests.backends.postgres.node_processes import STOREFRONT
+from tests.support.nodes import STOREFRONT
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, url_of
 from tests.support.waiting import wait_until

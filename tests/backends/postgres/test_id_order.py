@@ -14,8 +14,8 @@ from somart.core.base import limits
 from somart.postgres.store.connections.connection import Connection
 from somart.postgres.store.layout.ids import Draw, IdCounter
 from tests.backends.postgres import sharded_nodes
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.shop_nodes import SCALE, node, run, sql, together
+from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -181,7 +181,7 @@ def test_no_id_is_issued_twice_while_nodes_are_killed(database_url, tmp_path):
     names, issued, done = count(), [], Event()
 
     def start():
-        return NodeProcess(tmp_path, f"n{next(names)}", database_url, program=program)
+        return ServedNode(tmp_path, f"n{next(names)}", database_url, program=program)
 
     def client(desk):
         with suppress(Exception):  # the node is killed during a request
@@ -192,12 +192,12 @@ def test_no_id_is_issued_twice_while_nodes_are_killed(database_url, tmp_path):
         wait_until(lambda: len(issued) > wanted, "ids are drawn")
 
     with start() as survivor:
-        clients = [Thread(target=client, args=[survivor.ready()])]
+        clients = [Thread(target=client, args=[survivor.wait_ready()])]
         clients[0].start()
         try:
             for _ in range(3):
                 with start() as victim:
-                    issued.append(victim.ready().call("add"))
+                    issued.append(victim.wait_ready().call("add"))
                     clients.append(Thread(target=client, args=[victim]))
                     clients[-1].start()
                     ((last,),) = sql(database_url, RESERVE_AS_0_5)

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 
 from somac.cli import run_command
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD
 
@@ -35,11 +35,10 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
         for name in "ab":
             join = ["--join", *target] if target and not urls else []
             nodes.append(
-                stack.enter_context(NodeProcess(tmp_path, name, urls, *join, program=program))
+                stack.enter_context(ServedNode(tmp_path, name, urls, *join, program=program))
             )
-            nodes[-1].ready()
-            bus = "" if urls else nodes[-1].wait_for_log(r"bus: listening on :(\d+)")[1]
-            target = [nodes[-1].address, "--database", urls] if urls else [f"127.0.0.1:{bus}"]
+            nodes[-1].wait_ready()
+            target = [nodes[-1].address, "--database", urls] if urls else [nodes[-1].bus]
         assert all(nodes[0].call("add", name=f"early {n}") < 100 for n in range(4))
         words = ["import", target[0], str(file), "--state", "status", *target[1:]]
         for more, seen in (

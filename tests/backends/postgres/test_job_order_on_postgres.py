@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from somart.core.base import limits
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -52,8 +52,8 @@ def test_jobs_of_concurrent_requests_run_in_commit_order(tmp_path, request, setu
     with ExitStack() as stack:
 
         def start(name, *options):
-            node = NodeProcess(tmp_path, name, url, *options, program=program)
-            return stack.enter_context(node).ready()
+            node = ServedNode(tmp_path, name, url, *options, program=program)
+            return stack.enter_context(node).wait_ready()
 
         nodes = [start("a"), start("b", *(["--workers", "2"] if setup == "workers" else []))]
         stack.callback(nodes[1].stop)
@@ -77,14 +77,14 @@ def test_a_backlog_that_is_too_long_for_an_encrypted_cell_is_reported(
     (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\nedition = "2028"\n')
     (tmp_path / "soma.key").write_bytes(b"k" * 32)
     monkeypatch.setenv("SOMA_KEY_FILE", str(tmp_path / "soma.key"))
-    with NodeProcess(tmp_path, "a", database_url, program=program) as node:
+    with ServedNode(tmp_path, "a", database_url, program=program) as node:
 
         def warnings_after_change(n):
             node.call("change", n=n)
             wait_until(lambda: 2 * n + 1 in node.call("logs")["received"], "the jobs ran")
             return node.log.count("jobs of Hooks may start out of order")
 
-        node.ready()
+        node.wait_ready()
         assert warnings_after_change(0) == 0
         node.call("park", count=limits.ORDER_SCAN_ROWS)
         assert [warnings_after_change(1), warnings_after_change(2)] == [1, 1]

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from tests.backends.cluster.processes import build
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.browser import needs_browser, opened_browser
+from tests.support.clusters import build
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -78,8 +78,10 @@ def site(tmp_path_factory, postgres_server):
     with pytest.MonkeyPatch.context() as patch, postgres_server.database() as url:
         patch.setenv("ISSUER", issuer)
         patch.setenv("CLIENT_SECRET", "s3cret +/:")
-        with NodeProcess(folder, "dist", url, "--workers", "2", command=["-m", "nodes"]) as node:
-            origin = f"http://localhost:{node.ready().port}"  # another site than the provider's
+        with ServedNode(folder, "dist", url, "--workers", "2", command=["-m", "nodes"]) as node:
+            origin = (
+                f"http://localhost:{node.wait_ready().port}"  # another site than the provider's
+            )
             command = ["node", Path(__file__).with_name("identity_provider.cjs"), str(port), origin]
             with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as provider:
                 try:

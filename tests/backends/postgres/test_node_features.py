@@ -13,7 +13,7 @@ from wsproto import ConnectionType, WSConnection, events
 
 from somac.cli import run_command
 from somart.core.base import limits
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PASSWORD
 from tests.support.waiting import wait_until
 
@@ -29,10 +29,10 @@ def url(postgres_server):
 @pytest.fixture(scope="module")
 def nodes(url, tmp_path_factory):
     folder = tmp_path_factory.mktemp("nodes")
-    with NodeProcess(folder, "a", url) as leader:
-        leader.ready()
-        with NodeProcess(folder, "b", url) as follower:
-            yield leader, follower.ready()
+    with ServedNode(folder, "a", url) as leader:
+        leader.wait_ready()
+        with ServedNode(folder, "b", url) as follower:
+            yield leader, follower.wait_ready()
 
 
 def login(node, name):
@@ -226,8 +226,8 @@ def test_calls_on_uncached_rows_run_once_also_when_they_run_inline(tmp_path, dat
         on balances() { accounts.values }
     }""")
     calls = 3 * limits.NEAR_RUNS
-    with NodeProcess(tmp_path, "a", database_url, program=program) as node:
-        node.ready()
+    with ServedNode(tmp_path, "a", database_url, program=program) as node:
+        node.wait_ready()
         for number in range(calls):
             node.call("move", a=number, b=1000 + number)
         assert sorted(node.call("balances")) == [-1] * calls + [1] * calls

@@ -11,7 +11,7 @@ import pytest
 
 from somac.cli import run_command
 from somac.cli.run_commands import serve_reload
-from tests.backends.postgres.node_processes import STOREFRONT, NodeProcess
+from tests.support.nodes import STOREFRONT, ServedNode
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, PostgresServer, url_of
 from tests.support.programs import build_package
@@ -58,14 +58,14 @@ def test_timers_and_jobs_survive_a_handover_a_kill_and_a_restart(
         samples.append((int(due), int(count)))
 
     def start(name):
-        return NodeProcess(tmp_path, name, database_url, program=metronome)
+        return ServedNode(tmp_path, name, database_url, program=metronome)
 
     with start("a") as a:
-        sample(a.ready())
+        sample(a.wait_ready())
         with start("b") as b:
-            assert b.ready().leader() == "a"
+            assert b.wait_ready().leader() == "a"
             with start("c") as c:
-                c.ready()
+                c.wait_ready()
                 assert a.stop() == 0
                 runs_job(c, "after the handover")
                 wait_until(lambda: c.leader() == "b", "the oldest node leads")
@@ -77,15 +77,17 @@ def test_timers_and_jobs_survive_a_handover_a_kill_and_a_restart(
                 assert c.call("count", name="started") == 1
                 assert c.stop() == 0
     with start("d") as d:
-        wait_until(lambda: d.ready().call("count", name="started") == 2, "`after` has run again")
+        wait_until(
+            lambda: d.wait_ready().call("count", name="started") == 2, "`after` has run again"
+        )
         sample(d)
     for (due, count), (later_due, later_count) in pairwise(samples):
         assert later_due - due == 250 * (later_count - count)
 
 
 def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
-    with PostgresServer() as server, NodeProcess(tmp_path, "a", server.create_database()) as node:
-        node.ready().call("place", id="kept", amount=1)
+    with PostgresServer() as server, ServedNode(tmp_path, "a", server.create_database()) as node:
+        node.wait_ready().call("place", id="kept", amount=1)
         server.stop()
         wait_until(lambda: node.request("GET", "/__soma/ready")[0] == 503, "the node is unready")
         assert node.get("/__soma/health") == {"status": "ok"}
@@ -95,7 +97,7 @@ def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
         assert node.leader() is None
         assert run_command(["cluster", "status", node.address, "--database", closed_url()]) == 0
         server.start()
-        node.ready().call("ship", id="kept")
+        node.wait_ready().call("ship", id="kept")
         wait_until(lambda: node.call("count", name="shipped kept") == 1, "jobs run again")
         wait_until(lambda: node.call("count", name="started") == 1, "`after` has run once")
         assert node.stop() == 0
@@ -108,8 +110,8 @@ def test_a_built_package_serves_and_shares_its_data_with_python_and_asgi(tmp_pat
     project = tomllib.loads((dist / "pyproject.toml").read_text())["project"]
     assert "psycopg" in project["optional-dependencies"]["postgres"][0]
     assert "psycopg" not in "".join(project["dependencies"])
-    with NodeProcess(tmp_path, "a", database_url, command=["-m", "storefront"]) as node:
-        node.ready().call("place", id="served", amount=1)
+    with ServedNode(tmp_path, "a", database_url, command=["-m", "storefront"]) as node:
+        node.wait_ready().call("place", id="served", amount=1)
         cookie = node.request("POST", "/login", {"name": "ann"})[2]["Set-Cookie"].partition(";")[0]
         script = f"""
 import storefront
@@ -136,14 +138,14 @@ def test_a_node_links_to_another_program(tmp_path, database_url):
         on sold(item: String) { seen.set(item, 1) }
         on count() { seen.len }
     }""")
-    with NodeProcess(tmp_path, "ledger", "", program=tmp_path / "ledger.cell") as ledger:
-        bus = ledger.ready().wait_for_log(r"bus: listening on :(\d+)")[1]
+    with ServedNode(tmp_path, "ledger", "", program=tmp_path / "ledger.cell") as ledger:
+        bus = ledger.wait_ready().bus
         project = tmp_path / "till"
         project.mkdir()
-        (project / "soma.toml").write_text(f'[peers]\nledger = "127.0.0.1:{bus}"\n')
+        (project / "soma.toml").write_text(f'[peers]\nledger = "{bus}"\n')
         (project / "till.cell").write_text('cell Till { on sell() { emit sold("pen") } }')
-        with NodeProcess(tmp_path, "till", database_url, program=project / "till.cell") as till:
-            till.ready()
+        with ServedNode(tmp_path, "till", database_url, program=project / "till.cell") as till:
+            till.wait_ready()
             wait_until(lambda: [till.call("sell"), ledger.call("count")][1], "the signal arrives")
             assert till.stop() == 0
 
@@ -235,8 +237,8 @@ def test_local_slots_stay_in_the_data_directory(tmp_path, database_url):
         on add() { notes.set("n{notes.len}", 1)  notes.len }
     }""")
     for expected in (1, 2):
-        with NodeProcess(tmp_path, "a", database_url, program=program) as node:
-            assert node.ready().call("add") == expected
+        with ServedNode(tmp_path, "a", database_url, program=program) as node:
+            assert node.wait_ready().call("add") == expected
     assert (tmp_path / "a" / ".soma_data" / "soma.db").exists()
 
 
@@ -253,8 +255,8 @@ def test_soma_run_calls_a_handler_beside_a_node(tmp_path, database_url, monkeypa
     monkeypatch.chdir(tmp_path)
     run = ["run", str(program), "--database", database_url, "add"]
     assert run_command([*run, "bob"]) == 0
-    with NodeProcess(tmp_path, "a", database_url, program=program) as node:
-        assert node.ready().call("size") == 1
+    with ServedNode(tmp_path, "a", database_url, program=program) as node:
+        assert node.wait_ready().call("size") == 1
         codes = [run_command([*run, name, "--user", "ann"]) for name in ("ann", "eve")]
         assert (codes, node.call("size")) == ([0, 1], 2)
         assert capfd.readouterr().out == '["bob"]\n["ann"]\n'

@@ -7,8 +7,8 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from tests.backends.cluster.people_program import ERASED, KEPT
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.commands import call_soma
+from tests.support.nodes import ServedNode
 from tests.support.postgres import database_name
 from tests.support.waiting import wait_until
 
@@ -92,12 +92,12 @@ class Service:
         with ExitStack() as stack:
             names = "ab" if self.backend == "cluster" else "a"
             for name in names:
-                node = NodeProcess(self.folder, name, urls, *join, program=self.program)
+                node = ServedNode(self.folder, name, urls, *join, program=self.program)
                 self.node = stack.enter_context(node)
                 if not urls:
-                    bus = "127.0.0.1:" + node.wait_for_log(r"bus: listening on :(\d+)")[1]
+                    bus = node.bus
                     join = ["--join", bus]
-            self.node.ready()
+            self.node.wait_ready()
             self._address = [self.node.address, "--database", urls] if urls else [bus]
             yield
 

@@ -22,7 +22,7 @@ from tests.backends.postgres.shop_nodes import (
     BANK,
     QUERIES,
     ROWS,
-    Node,
+    ShopApp,
     compiled,
     counted,
     node,
@@ -57,7 +57,7 @@ def test_queries_give_the_results_of_the_embedded_engine(
             return str(error)
 
     async def test():
-        rng, reference = Random(len(values)), Node(App(compiled(ROWS + QUERIES)))
+        rng, reference = Random(len(values)), ShopApp(App(compiled(ROWS + QUERIES)))
         async with node(database_url, ROWS + QUERIES) as one:
             for _ in range(150):
                 key, state = f"k{rng.randrange(12)}", rng.choice(["fresh", "paid", "sent"])
@@ -372,7 +372,7 @@ def test_eviction_follows_the_embedded_engine(database_url, policy):
     body = FULL.replace("POLICY", policy)
 
     async def test():
-        rng, reference = Random(policy), Node(App(compiled(body)))
+        rng, reference = Random(policy), ShopApp(App(compiled(body)))
         async with node(database_url, body) as a, node(database_url, body) as b:
             for _ in range(80):
                 keys = [f"k{n}" for n in rng.sample(range(20), rng.randrange(1, 4))]

@@ -21,7 +21,7 @@ from somart.postgres.store.connections.connection import COMMIT, Connection, Sta
 from somart.postgres.store.reads import reader
 from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.store import PostgresStore
-from tests.backends.postgres.sharded_nodes import Node, compiled, node, run, sql
+from tests.backends.postgres.sharded_nodes import BankApp, compiled, node, run, sql
 from tests.backends.postgres.shop_nodes import counted, together
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
@@ -348,7 +348,7 @@ def test_random_calls_are_serializable_whatever_the_hints_say(setup, monkeypatch
         async with node(*setup) as a, node(*setup) as b:
             for one, other in ((a, b), (b, a)):
                 one.store.node.hints.on_commit = unreliable(rng, other)
-            model, hits = Node(App(compiled(SINGLE)), []), counted(
+            model, hits = BankApp(App(compiled(SINGLE)), []), counted(
                 monkeypatch, CachedRead, "checks"
             )
             for done in range(0, 120 // len(setup[0]), 10):

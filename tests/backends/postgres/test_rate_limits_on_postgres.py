@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 
 pytestmark = pytest.mark.slow
 
@@ -25,8 +25,8 @@ def test_two_nodes_admit_exactly_the_limit(tmp_path, database_url):
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     (program := tmp_path / "app.cell").write_text(PROGRAM)
     with (
-        NodeProcess(tmp_path, "a", database_url, program=program).ready() as first,
-        NodeProcess(tmp_path, "b", database_url, program=program).ready() as second,
+        ServedNode(tmp_path, "a", database_url, program=program).wait_ready() as first,
+        ServedNode(tmp_path, "b", database_url, program=program).wait_ready() as second,
         ThreadPoolExecutor(8) as pool,
     ):
         replies = pool.map(lambda node: node.request("GET", "/files/a")[0], [first, second] * 50)
@@ -51,8 +51,8 @@ def test_two_nodes_count_only_failures_and_see_a_reset(tmp_path, database_url):
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     (program := tmp_path / "app.cell").write_text(LOGINS)
     with (
-        NodeProcess(tmp_path, "a", database_url, program=program).ready() as first,
-        NodeProcess(tmp_path, "b", database_url, program=program).ready() as second,
+        ServedNode(tmp_path, "a", database_url, program=program).wait_ready() as first,
+        ServedNode(tmp_path, "b", database_url, program=program).wait_ready() as second,
         ThreadPoolExecutor(8) as pool,
     ):
         nodes = [first, second] * 6

@@ -9,8 +9,8 @@ import pytest
 from somac.cli import run_command
 from somart.core.migrations.runner import run_pending
 from tests.backends.cluster.people_program import ERASED, KEPT, people
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import keys_of, node, prepared, run
+from tests.support.nodes import ServedNode
 from tests.support.postgres import database_name
 from tests.support.waiting import wait_until
 
@@ -102,8 +102,8 @@ def test_export_and_purge_cover_all_shards(shard_urls, postgres_server, tmp_path
     urls, program = " ".join(shard_urls), tmp_path / "people.cell"
     program.write_text(people("replicas: 3, shard: users, follows, consistency: strong"))
     erased, kept = ([f"{name} {number}" for number in range(8)] for name in (ERASED, KEPT))
-    with NodeProcess(tmp_path, "a", urls, program=program) as served:
-        served.ready()
+    with ServedNode(tmp_path, "a", urls, program=program) as served:
+        served.wait_ready()
         for name in erased + kept:
             served.call("join", id=name)
         for name in erased:

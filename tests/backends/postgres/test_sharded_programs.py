@@ -12,9 +12,9 @@ from somac.cli import run_command
 from somac.load import load_text
 from somart.core.txn.cell import Cell
 from somart.postgres.sharded.reader import ShardedReader
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.compiler.check.shard_programs import SHARDED
+from tests.support.nodes import ServedNode
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -68,10 +68,10 @@ def test_the_papers_trades_are_spread_evenly(shard_urls, nodes, trades, tmp_path
     query = """select count(*) from soma.rows join soma.tables t on t.id = table_id
         where t.name = 'PricingEngine.trades' and key like 'T%'"""
     with ExitStack() as stack:
-        started = [NodeProcess(tmp_path, f"n{n}", urls, program=program) for n in range(nodes)]
+        started = [ServedNode(tmp_path, f"n{n}", urls, program=program) for n in range(nodes)]
         first, *_ = map(stack.enter_context, started)
         for one in started:
-            one.ready()
+            one.wait_ready()
         for number in range(trades):
             trade = {"id": f"T{number}", "symbol": "ACME", "quantity": 1, "price": 2.0}
             started[number % nodes].call("book_trade", data=trade)

@@ -13,7 +13,6 @@ from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.batches.locks import table_lock
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import (
     BANK,
     keys_of,
@@ -24,6 +23,7 @@ from tests.backends.postgres.sharded_nodes import (
     sql,
     traffic,
 )
+from tests.support.nodes import ServedNode
 from tests.support.postgres import database_name
 from tests.support.waiting import until
 
@@ -197,8 +197,8 @@ def test_rows_do_not_move_while_a_node_without_shard_runs(shard_urls, tmp_path, 
     first, second, _ = shard_urls
     (program := tmp_path / "app.cell").write_text(UNSHARDED)
     command = ["reshard", "--database", first, "--add", second]
-    with NodeProcess(tmp_path, "old", first, program=program) as old:
-        old.ready()
+    with ServedNode(tmp_path, "old", first, program=program) as old:
+        old.wait_ready()
         run(start([first]))
         assert run_command(command) == 1
         assert "node 'old' runs a program without `shard`" in capsys.readouterr().err

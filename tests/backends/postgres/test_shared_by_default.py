@@ -12,8 +12,8 @@ from somart.core.base.loop_health import LoopHealth
 from somart.core.errors import CONFLICT, SomaError
 from somart.core.jobs.transactions import commit
 from somart.postgres.database_checks import per_process_warnings
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.backends.postgres.sharded_nodes import compiled
+from tests.support.nodes import ServedNode
 from tests.support.postgres import database_name
 from tests.support.programs import build_package
 from tests.support.waiting import wait_until
@@ -79,10 +79,10 @@ def test_a_program_without_scale_is_one_service(tmp_path, shard_urls, monkeypatc
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "dist"))
     build_package("app.cell", "dist", "--package", "shop")
     with (
-        NodeProcess(tmp_path, "a", url, program=program) as a,
-        NodeProcess(tmp_path, "b", url, "--workers", "2", command=["-m", "shop"]) as b,
+        ServedNode(tmp_path, "a", url, program=program) as a,
+        ServedNode(tmp_path, "b", url, "--workers", "2", command=["-m", "shop"]) as b,
     ):
-        nodes = [a.ready(), b.ready(), b]
+        nodes = [a.wait_ready(), b.wait_ready(), b]
         assert len({one.call("place", item=str(n)) for n, one in enumerate(nodes)}) == 3
         assert b.request("POST", "/place", {"item": "0"})[0] == 409
         wait_until(lambda: a.call("states") == ["shipped"] * 3, "the jobs have run")
@@ -90,8 +90,8 @@ def test_a_program_without_scale_is_one_service(tmp_path, shard_urls, monkeypatc
         b.stop()
     assert run_command(["backup", "--database", url, "-o", "backup"]) == 0
     assert run_command(["restore", "backup", "--database", restored]) == 0
-    with NodeProcess(tmp_path, "c", restored, command=["-m", "shop"]) as c:
-        c.ready().call("place", item="new")
+    with ServedNode(tmp_path, "c", restored, command=["-m", "shop"]) as c:
+        c.wait_ready().call("place", item="new")
         wait_until(lambda: c.call("states") == ["shipped"] * 4, "no order is lost")
 
 
@@ -104,8 +104,10 @@ def test_readiness_reports_failing_timers_and_loops(tmp_path, database_url, post
     }"""
     program, name = tmp_path / "app.cell", database_name(database_url)
     program.write_text(source.replace("cell A {", "cell A { scale { replicas: 1 }"))
-    with NodeProcess(tmp_path, "a", database_url, program=program) as a:
-        failing = wait_until(lambda: a.ready().get("/__soma/ready").get("failing"), "it is listed")
+    with ServedNode(tmp_path, "a", database_url, program=program) as a:
+        failing = wait_until(
+            lambda: a.wait_ready().get("/__soma/ready").get("failing"), "it is listed"
+        )
         assert failing == ["timer A.every 100ms"]
         postgres_server.execute("revoke update on soma.lease from soma", name)
         reason = wait_until(lambda: a.request("GET", "/__soma/ready")[1].get("reason"), "unready")
@@ -113,7 +115,7 @@ def test_readiness_reports_failing_timers_and_loops(tmp_path, database_url, post
         alerts = [one for one in a.get("/__soma/state")["attention"] if one["kind"] == "loop"]
         assert "permission denied" in alerts[0]["message"]
         postgres_server.execute("grant update on soma.lease to soma", name)
-        a.ready()
+        a.wait_ready()
 
 
 def test_a_loop_is_reported_only_while_it_keeps_failing():
@@ -159,10 +161,10 @@ def test_rows_that_are_no_longer_local_are_reported(database_url, tmp_path):
         memory { notes: Map<String, Int> [persistent, local] }
         on put() [POST "/put", public] { notes.set("a", 1) }
     }"""
-    with NodeProcess(tmp_path, "a", database_url, program=project(tmp_path, source)) as node:
-        assert node.ready().request("POST", "/put")[0] == 200
+    with ServedNode(tmp_path, "a", database_url, program=project(tmp_path, source)) as node:
+        assert node.wait_ready().request("POST", "/put")[0] == 200
         assert "own rows" not in node.log
     shared = project(tmp_path, source.replace(", local", ""))
-    with NodeProcess(tmp_path, "a", database_url, program=shared) as node:
-        assert "own rows (Notes.notes: 1) are not in the database" in node.ready().log
+    with ServedNode(tmp_path, "a", database_url, program=shared) as node:
+        assert "own rows (Notes.notes: 1) are not in the database" in node.wait_ready().log
         assert "restored backup" not in node.log

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -29,8 +29,8 @@ def test_a_large_transaction_is_rejected(tmp_path, request, monkeypatch, fixture
     (program := tmp_path / "app.cell").write_text(PROGRAM)
     urls, large = request.getfixturevalue(fixture), "x" * 100_000
     url = urls if isinstance(urls, str) else " ".join(urls)
-    with NodeProcess(tmp_path, "a", url, program=program) as node:
-        node.ready()
+    with ServedNode(tmp_path, "a", url, program=program) as node:
+        node.wait_ready()
         floods = ("/fill", {"n": 600, "s": ""}), ("/fill", {"n": 3, "s": large}), ("/flood", {})
         for path, arguments in (*floods, ("/wide", {"s": large})):
             status, body, _ = node.request("POST", path, arguments)
@@ -42,6 +42,6 @@ def test_a_large_transaction_is_rejected(tmp_path, request, monkeypatch, fixture
         node.stop()
     migration = 'migrate 1 { convert sent(s: String) { "{s}{s}{s}" } }'
     program.write_text(PROGRAM.replace("// migration", migration))
-    with NodeProcess(tmp_path, "a", url, program=program) as node:
-        node.ready()
+    with ServedNode(tmp_path, "a", url, program=program) as node:
+        node.wait_ready()
         wait_until(lambda: "Mail: done" in (tmp_path / "a.log").read_text(), "the migration ends")

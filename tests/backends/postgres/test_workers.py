@@ -20,8 +20,8 @@ from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Request, TextMessage
 
 from somac.cli.commands import invoke
-from tests.backends.cluster.processes import build
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.clusters import build
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, database_name, url_of
 from tests.support.waiting import wait_until
@@ -54,7 +54,7 @@ def serve(tmp_path, tmp_path_factory, database_url):
     def start(*options, source=SOURCE, url=database_url, **settings):
         program = tmp_path_factory.getbasetemp() / "workers.cell"  # one path is compiled once
         program.write_text(source)
-        return NodeProcess(tmp_path, "web", url, *options, program=program, **settings)
+        return ServedNode(tmp_path, "web", url, *options, program=program, **settings)
 
     return start
 
@@ -140,7 +140,7 @@ def test_a_dead_worker_is_replaced_and_its_waiting_clients_are_served(
     serve, postgres_server, database_url
 ):
     with serve("--workers", "2") as node:
-        node.ready()
+        node.wait_ready()
         first, second = workers_of(node)
         # The surviving worker must have its connections before the database rejects new ones.
         assert set(map(status_of, [sent(node, "/add/0") for _ in range(8)])) == {200}
@@ -178,7 +178,7 @@ def test_a_stop_drops_no_response(serve, database_url):
         raise AssertionError("the port stays open")
 
     with serve("--workers", "2") as node, ThreadPoolExecutor(8) as pool:
-        node.ready()
+        node.wait_ready()
         clients = [pool.submit(add_until_refused, client) for client in range(8)]
         wait_until(lambda: node.call("size") > 50, "the clients are busy")
         pause(node.process.pid)
@@ -227,7 +227,7 @@ def test_a_bulk_import_stays_with_one_worker(tmp_path, database_url, capsys):
     program, source = tmp_path / "counter.cell", tmp_path / "rows.csv"
     program.write_text(SOURCE)
     source.write_text("key,value\n" + "".join(f"k{n},{n}\n" for n in range(600)))
-    with NodeProcess(tmp_path, "web", database_url, "--workers", "2", program=program) as node:
+    with ServedNode(tmp_path, "web", database_url, "--workers", "2", program=program) as node:
         node.wait_for_log("workers: 2 started")
         assert invoke(["import", node.address, str(source), "--database", database_url]) == 0
     output = "".join(capsys.readouterr())

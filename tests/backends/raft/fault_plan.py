@@ -9,7 +9,7 @@ from typing import Any
 from somart.cluster.raft.core import RaftConfig
 from somart.cluster.raft.service import ServiceConfig
 from tests.backends.raft.history_clients import Clients
-from tests.backends.raft.service_cluster import Node, World
+from tests.backends.raft.service_cluster import SimulatedRaftNode, World
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 CONFIG = ServiceConfig(
@@ -129,7 +129,7 @@ def shake(world: World, clients: Clients, steps: int) -> None:
             _call(world, clients, node)
 
 
-def _call(world: World, clients: Clients, node: Node) -> None:
+def _call(world: World, clients: Clients, node: SimulatedRaftNode) -> None:
     """At once, or when a node goes on that stands still: before it hears what has happened."""
 
     def call() -> None:

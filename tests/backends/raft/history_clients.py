@@ -10,7 +10,7 @@ from somart.cluster.raft.proposal import Key, Proposal, Row, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall
-from tests.backends.raft.service_cluster import Node, World
+from tests.backends.raft.service_cluster import SimulatedRaftNode, World
 from tests.system.simulation.history_checker import find_history_violations
 
 REGISTERS, SETS, STORE, LIVES = "registers", "key sets", "store", "lifecycles"
@@ -26,7 +26,7 @@ Operation = tuple[Any, ...]
 class View:
     """The reads and writes of a transaction."""
 
-    node: Node
+    node: SimulatedRaftNode
     keys: dict[tuple[str, Key], None] = field(default_factory=dict)
     shapes: dict[str, None] = field(default_factory=dict)
     writes: dict[tuple[str, Key], Row | None] = field(default_factory=dict)
@@ -150,7 +150,7 @@ class Clients:
     number: int = 0
     answered: int = 0
 
-    def one(self, node: Node) -> None:
+    def one(self, node: SimulatedRaftNode) -> None:
         """One random call of a new client."""
         rng = self.world.rng
         kind = rng.choice((REGISTERS, REGISTERS, SETS, STORE, LISTS, LIVES))
@@ -191,7 +191,7 @@ class Clients:
             return ("status", instance)
         return ("move", instance, *rng.choice(EDGES))
 
-    def read_all(self, node: Node) -> None:
+    def read_all(self, node: SimulatedRaftNode) -> None:
         """Reads everything, key by key."""
         for epoch in range(self.epoch + 1):
             lists = tuple(("r", f"{key}{epoch}") for key in "uvw")
@@ -206,7 +206,7 @@ class Clients:
         node = self.world.rng.choice(list(self.world.nodes.values()))
         return int(node.tables.rows.get("register", {}).get(key, ("0",))[0])
 
-    def start(self, node: Node, kind: str, operation: Operation) -> int:
+    def start(self, node: SimulatedRaftNode, kind: str, operation: Operation) -> int:
         self.number += 1
         number, began = self.number, self.world.now
 
@@ -224,7 +224,9 @@ class Clients:
         self._attempt(node, kind, operation, Ending(number, end), RERUNS)
         return number
 
-    def _attempt(self, node: Node, kind: str, operation: Operation, end: Ending, left: int) -> None:
+    def _attempt(
+        self, node: SimulatedRaftNode, kind: str, operation: Operation, end: Ending, left: int
+    ) -> None:
         world = self.world
         view = View(node)
         result = BODIES[kind](view, operation)
@@ -251,7 +253,9 @@ class Clients:
         node.service.propose(make, done, world.now)
         node.drive()
 
-    def _again(self, node: Node, kind: str, operation: Operation, end: Ending, left: int) -> None:
+    def _again(
+        self, node: SimulatedRaftNode, kind: str, operation: Operation, end: Ending, left: int
+    ) -> None:
         """Later: the service calls back amid its own turn."""
         life = node.sessions
 
@@ -261,7 +265,9 @@ class Clients:
 
         self.world.later(self.world.rng.randrange(1, 30), again)
 
-    def _confirm(self, node: Node, kind: str, operation: Operation, end: Ending, left: int) -> None:
+    def _confirm(
+        self, node: SimulatedRaftNode, kind: str, operation: Operation, end: Ending, left: int
+    ) -> None:
         """Confirm that a read-only transaction saw an up-to-date state."""
 
         def ready(failure: ConsensusFailure | None) -> None:

@@ -17,7 +17,7 @@ from somart.core.protocols.wire.raft_messages import Entry
 from tests.backends.raft.fault_plan import CONFIG, NAMES, RAFT, power_loss, settle
 from tests.backends.raft.history_clients import Clients
 from tests.backends.raft.power_disk import power_disks
-from tests.backends.raft.service_cluster import MemoryTables, Node, World
+from tests.backends.raft.service_cluster import MemoryTables, SimulatedRaftNode, World
 
 
 @dataclass
@@ -31,7 +31,7 @@ class Replay:
     def __post_init__(self) -> None:
         self.state = ReplicatedState(self.tables)
 
-    def compare(self, node: Node, committed: dict[int, Entry]) -> None:
+    def compare(self, node: SimulatedRaftNode, committed: dict[int, Entry]) -> None:
         """A node has started again, and has done nothing yet."""
         here = ReplicatedState(MemoryTables())
         loaded = load(node.disk, here)

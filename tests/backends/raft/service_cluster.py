@@ -106,7 +106,7 @@ class DiskRows:
                 rows[key] = row
 
 
-class Node:
+class SimulatedRaftNode:
     def __init__(self, name: str, world: World) -> None:
         self.name, self.world = name, world
         self.disk = world.make_disk(name)
@@ -197,7 +197,7 @@ class World:
         self.leaders: dict[int, str] = {}
         self.forked: set[str] = set()
         """Nodes that a test has given another history than the rest."""
-        self.nodes = {name: Node(name, self) for name in names}
+        self.nodes = {name: SimulatedRaftNode(name, self) for name in names}
         for node in self.nodes.values():
             node.voters = names
             node.start()
@@ -252,7 +252,7 @@ class World:
 
     def add(self, name: str) -> None:
         """A member that knows nothing, and is in no configuration yet."""
-        self.nodes[name] = Node(name, self)
+        self.nodes[name] = SimulatedRaftNode(name, self)
         self.nodes[name].start()
 
     def isolate(self, *names: str) -> None:
@@ -288,7 +288,7 @@ class World:
             assert self.now < end, "it did not happen in time"
             self.run(20)
 
-    def leader(self) -> Node | None:
+    def leader(self) -> SimulatedRaftNode | None:
         found = [n for n in self.nodes.values() if n.up and n.service.raft.role is RaftRole.LEADER]
         return max(found, key=lambda n: n.service.raft.term, default=None)
 
@@ -305,7 +305,7 @@ class World:
         known = self.votes.setdefault((message.term, sender), candidate)
         assert known == candidate, f"{sender} votes twice in term {message.term}"
 
-    def check(self, node: Node) -> None:
+    def check(self, node: SimulatedRaftNode) -> None:
         raft = node.service.raft
         if node.name in self.forked:
             return

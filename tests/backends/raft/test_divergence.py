@@ -10,14 +10,14 @@ from somart.cluster.raft.errors import ConsensusFailure
 from somart.cluster.raft.log_storage import CHANGES, LOG, META, DamagedLog
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ServiceConfig
-from tests.backends.raft.service_cluster import Node, World
+from tests.backends.raft.service_cluster import SimulatedRaftNode, World
 
 NAMES = ("a", "b", "c")
 LONG_LOG = ServiceConfig()
 SHORT_LOG = ServiceConfig(log_entries=12, retained_entries=2, flush_ms=20)
 
 
-def elect(world: World) -> Node:
+def elect(world: World) -> SimulatedRaftNode:
     world.until(lambda: (node := world.leader()) is not None and node.service.is_ready_leader)
     return world.leader()
 
@@ -32,7 +32,9 @@ def write(world: World, prefix: str, count: int) -> None:
     world.run(500)
 
 
-def fork(config: ServiceConfig, old: int, new: int, same_term: bool) -> tuple[World, Node]:
+def fork(
+    config: ServiceConfig, old: int, new: int, same_term: bool
+) -> tuple[World, SimulatedRaftNode]:
     """Return the world, and the stopped node that has `old` writes which the others have lost."""
     world = World(NAMES, 1, config)
     write(world, "first", 1)
@@ -100,7 +102,7 @@ def test_a_survivor_applies_stored_entries_with_unknown_commit_status() -> None:
 
 
 @pytest.fixture
-def stopped() -> Node:
+def stopped() -> SimulatedRaftNode:
     world = World(NAMES, 1, SHORT_LOG)
     write(world, "k", 16)
     world.crash("a")

@@ -18,7 +18,7 @@ NEW = [("C.data", f"n{number:04}", (str(number), "int", 5, 0)) for number in ran
 LOG = [("C.data#log", number, ("text", "string", 5, 0)) for number in (3, 4)]
 
 
-class Node:
+class BareTables:
     """The strong tables of a node, with nothing but a database."""
 
     stores = True
@@ -61,14 +61,14 @@ class Node:
         return sorted(self.tables.dump(), key=str)
 
 
-def tables_of(node: Node) -> list[str]:
+def tables_of(node: BareTables) -> list[str]:
     found = node.database._connection.execute("SELECT name FROM soma_tables ORDER BY name")
     return [name for (name,) in found]
 
 
 @pytest.mark.parametrize("given_up", [True, False])
 def test_an_incomplete_snapshot_changes_nothing(tmp_path: Path, given_up: bool) -> None:
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     node.write(3)
     before = node.rows()
     node.stage()
@@ -77,7 +77,7 @@ def test_an_incomplete_snapshot_changes_nothing(tmp_path: Path, given_up: bool) 
         node.database.write(node.tables.give_up())
     else:
         node.database.close()
-        node = Node(tmp_path)
+        node = BareTables(tmp_path)
     assert node.rows() == before
     assert len(tables_of(node)) == 4
     while node.database.purge_replaced_rows():
@@ -87,7 +87,7 @@ def test_an_incomplete_snapshot_changes_nothing(tmp_path: Path, given_up: bool) 
 
 
 def test_a_complete_snapshot_replaces_all_rows(tmp_path: Path) -> None:
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     node.write(3)
     node.tables.write("C.data", "unstored", ("old", "string", 1, 0), 2)
     node.stage()
@@ -104,14 +104,14 @@ def test_a_complete_snapshot_replaces_all_rows(tmp_path: Path) -> None:
         pass
     assert tables_of(node) == ["C.data", "C.data#log"]
     node.database.close()
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     assert node.rows() == sorted([*found, ("C.data", "later", ("new", "string", 1, 0))], key=str)
     node.database.close()
 
 
 def test_a_table_created_during_a_snapshot_transfer_is_emptied(tmp_path: Path) -> None:
     """The log of before may still have written to it; the snapshot knows nothing of it."""
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     node.stage()
     node.add("New.data", False)
     node.tables.write("New.data", "k", ("old", "string", 1, 0), 2)
@@ -120,14 +120,14 @@ def test_a_table_created_during_a_snapshot_transfer_is_emptied(tmp_path: Path) -
     node.database.write(steps | node.tables.take_rows())
     assert node.rows() == sorted([*NEW, *LOG], key=str)
     node.database.close()
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     node.add("New.data", False)
     assert node.rows() == sorted([*NEW, *LOG], key=str)
     node.database.close()
 
 
 def test_large_rows_that_were_replaced_are_deleted_a_few_at_a_time(tmp_path: Path) -> None:
-    node = Node(tmp_path)
+    node = BareTables(tmp_path)
     value = "x" * (limits.CLEARED_BYTES // 2)
     rows = [("C.data", f"k{number}", (value, "string", 1, 0)) for number in range(7)]
     node.database.write(node.tables.stage(rows, True))

@@ -46,7 +46,7 @@ def compiled(scale):
     return compile_text(SOURCE.replace("SCALE", scale), path="shop.cell")
 
 
-class Node:
+class StoreUnderTest:
     """One node's store, and the handles of the test tables in it."""
 
     def __init__(self, app):
@@ -123,7 +123,7 @@ class Backend:
 
     def __init__(self, name, apps):
         self.name, self.strong = name, BACKENDS[name][1] == STRONG or "postgres" in name
-        self.nodes = [Node(app) for app in apps]
+        self.nodes = [StoreUnderTest(app) for app in apps]
         self.first, self.last = self.nodes[0], self.nodes[-1]
 
     async def reset(self, rows):

@@ -12,9 +12,9 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, Page, Response
 
-from tests.compiler.cli.servers import Server
 from tests.compiler.cli.web_program import SECONDS, wall
 from tests.support.browser import needs_browser
+from tests.support.nodes import Server
 
 pytestmark = [pytest.mark.slow, needs_browser]
 ASK = """async ([url, asked]) => {
@@ -120,7 +120,7 @@ def test_seeking_in_a_media_file(page: Page, server: Server) -> None:
 
 
 def test_a_websocket(page: Page, server: Server) -> None:
-    line = next(line for line in server.log if " websocket: " in line)
+    line = next(line for line in server.lines if " websocket: " in line)
     address = line.split()[-1].replace("localhost", "127.0.0.1")
     heard = page.evaluate(
         """address => new Promise((done, failed) => {

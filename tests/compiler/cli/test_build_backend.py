@@ -1,6 +1,5 @@
 """`soma build --backend` vendors one backend, which runs, and rejects the others."""
 
-import re
 import subprocess
 import sys
 from functools import partial
@@ -8,8 +7,8 @@ from functools import partial
 import pytest
 
 from somac.codegen.runtime_vendoring import vendor_runtime
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -53,13 +52,6 @@ def start(folder, *options, data="data"):
     return Server([*python_module("app"), *options], folder / "dist", folder / data)
 
 
-def bus_of(server):
-    found = wait_until(
-        lambda: re.search(r"bus: listening on :(\d+)", "".join(server.log)), "the bus"
-    )
-    return f"127.0.0.1:{found[1]}"
-
-
 @pytest.mark.parametrize("whole", [False, True])
 @pytest.mark.parametrize(
     ("backend", "expected"), [("single", set()), ("cluster", CLUSTER), ("postgres", POSTGRES)]
@@ -79,7 +71,7 @@ def test_single_serves_and_evaluates_but_rejects_other_backends(build, soma, tmp
     server = start(tmp_path)
     try:
         assert server.call("/bump", {"key": "a"}) == {"result": 1}
-        assert soma("eval", bus_of(server), 'counts.get("a")').out == "1\n"
+        assert soma("eval", server.bus, 'counts.get("a")').out == "1\n"
     finally:
         assert server.stop() == 0
     node = ("-m", "app", "-p", "0")
@@ -91,7 +83,7 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
     assert build("cluster", 2).code == 0
     nodes = [start(tmp_path)]
     try:
-        nodes.append(start(tmp_path, "--join", bus_of(nodes[0]), data="second"))
+        nodes.append(start(tmp_path, "--join", nodes[0].bus, data="second"))
         wait_until(
             lambda: all(isinstance(n.call("/bump", {"key": "x"}), dict) for n in nodes), "a quorum"
         )

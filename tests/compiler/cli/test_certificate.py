@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from somart.core.base.build_certificate import digest, mismatch, seal, seal_certificate
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.programs import build_package
 
 WAY_OUT = "run `soma build` again, or start with --unverified"
@@ -109,4 +109,4 @@ def test_it_starts_unverified_with_a_warning(package: Path, tmp_path: Path) -> N
         assert server.call("/f") == {"result": "fine"}
     finally:
         assert server.stop() == 0
-    assert " warning: a.py does not match certificate.json; " in server.log[0]
+    assert " warning: a.py does not match certificate.json; " in server.lines[0]

@@ -15,8 +15,8 @@ import trio
 
 from somac.cli import run_command
 from somart.core.http.auth.api_keys import add_to_file, new_key
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.programs import imported_package
 
 SHOP = """

@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import io
 import json
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -18,8 +17,8 @@ from somart.core.protocols.wire.messages import Traffic
 from somart.operator_commands import bus_client
 from somart.operator_commands.cluster import health_summary
 from somart.operator_commands.terminal import BROKEN_PIPE
-from tests.support import forked
 from tests.support.commands import SOMA
+from tests.support.nodes import Node
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 
@@ -87,11 +86,8 @@ def test_a_node_without_a_cluster_is_its_only_member(
 ) -> None:
     (tmp_path / "hello.cell").write_text(PROGRAM, encoding="utf-8")
     command = [*SOMA, "serve", "hello.cell", "-p", "0", "--quiet"]
-    node = forked.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True)
-    assert node.stderr is not None
-    try:
-        line = next(line for line in node.stderr if "bus: listening on :" in line)
-        address = f"localhost:{line.strip().rpartition(':')[2]}"
+    with Node(command, cwd=tmp_path) as node:
+        address = f"localhost:{node.bus_port}"
         assert run_command(["cluster", "status", address, "--json"]) == 0
         status = json.loads(capsys.readouterr().out)
         assert [member["status"] for member in status["members"]] == ["alive"]
@@ -100,10 +96,6 @@ def test_a_node_without_a_cluster_is_its_only_member(
         assert f"{address}  ready" in capsys.readouterr().out
         assert run_command(["cluster", "leave", address]) == 1
         assert "not part of a cluster" in capsys.readouterr().err
-    finally:
-        node.terminate()
-        node.wait(timeout=60)
-        node.stderr.close()
 
 
 def seen(alive: int, voters: int, leader: str | None = "n1") -> dict[str, Any]:

@@ -14,9 +14,9 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from tests.compiler.cli.hour_ago import MARKUP, live_an_hour_ago, write_program
-from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.slow, needs_browser]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.compiler.cli.servers import Server
+from tests.support.nodes import Server
 
 
 @pytest.mark.slow

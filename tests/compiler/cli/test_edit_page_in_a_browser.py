@@ -3,9 +3,9 @@
 import httpx
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.sentry_receiver import TRACKING, SentryReceiver
 from tests.support.waiting import wait_until
 
@@ -63,9 +63,9 @@ def shop(tmp_path_factory):
         patch.setenv("SENTRY_DSN", sentry.dsn)
         patch.setenv("API_KEY", KEY)
         option = "--dashboard-behind-proxy"
-        with NodeProcess(folder, "n1", None, option, program=folder / "shop.cell") as node:
+        with ServedNode(folder, "n1", None, option, program=folder / "shop.cell") as node:
             patch.undo()
-            yield node.ready(), sentry
+            yield node.wait_ready(), sentry
 
 
 def reported(sentry, text):

@@ -6,8 +6,8 @@ import re
 import pytest
 
 from somac.cli import run_command
-from tests.compiler.cli.servers import Server, bus_of
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 pytestmark = pytest.mark.slow
 
@@ -46,10 +46,10 @@ def node(tmp_path_factory):
     (folder / "soma.toml").write_text('[package]\nedition = "2028"\n')
     server = Server([*SOMA, "serve", "notes.cell"], folder, folder / "data")
     try:
-        server.address, server.folder = bus_of(server), folder
+        server.folder = folder
         password = 'hashes.set("ann", hash_password("tea"))'
         code = f"{put(1, 'red')}  {put(2, 'blue')}  {password}"
-        assert run_command(["eval", server.address, "--write", code]) == 0
+        assert run_command(["eval", server.bus, "--write", code]) == 0
         yield server
     finally:
         server.kill()
@@ -58,7 +58,7 @@ def node(tmp_path_factory):
 @pytest.fixture
 def evaluate(node, capsys):
     def run(*words):
-        code = run_command(["eval", node.address, "--json", *words])
+        code = run_command(["eval", node.bus, "--json", *words])
         out, err = capsys.readouterr()
         return err if code else json.loads(out)
 
@@ -81,7 +81,7 @@ def test_a_user_is_subject_to_policies_and_access_rules(evaluate, node):
     assert "needs the role admin" in evaluate(*ANN, "total()")
     assert "policy" in evaluate(*ANN, "--write", put(3, "blue"))
     assert evaluate("--anonymous", "notes.keys") == []
-    assert any("audit: eval by" in line and " as ann: total()" in line for line in node.log)
+    assert any("audit: eval by" in line and " as ann: total()" in line for line in node.lines)
 
 
 def test_nothing_changes_without_write(evaluate, node):

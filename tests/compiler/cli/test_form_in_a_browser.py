@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page
 
-from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 pytestmark = [pytest.mark.slow, needs_browser]
 PROGRAM = '''

@@ -12,9 +12,9 @@ from somac.manifest import parse_manifest
 from somart.core.http.messages.cors import CorsPolicy, PreflightLog
 from somart.core.http.messages.message import Request
 from somart.core.http.routes.frontend import has_hashed_name
-from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
 from tests.support.commands import SOMA, run_python
+from tests.support.nodes import Server
 
 PROGRAM = """
 cell Cards {
@@ -100,7 +100,7 @@ def test_a_node_serves_the_front_end(project, soma, tmp_path, is_built):
         assert server.call("/openapi.json") == json.loads(soma("openapi", "project/app.cell").out)
     finally:
         server.stop()
-    assert "preflight from http://127.0.0.1:5173" in "".join(server.log)
+    assert "preflight from http://127.0.0.1:5173" in server.log
     if is_built:
         (folder / "hosted.py").write_text(UNDER_ASGI)
         hosted = run_python("-m", "hosted", cwd=folder)

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.compiler.cli.external_tools import command
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 pytestmark = pytest.mark.slow
 

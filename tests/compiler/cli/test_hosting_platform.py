@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from types import SimpleNamespace
 
 import httpx
@@ -10,9 +9,8 @@ import pytest
 
 from somart.core.http.messages.trusted_proxies import TrustedProxies
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server
-from tests.support import forked
 from tests.support.commands import SOMA
+from tests.support.nodes import Node, Server
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -111,12 +109,9 @@ def test_a_node_serves_on_the_platforms_port_and_database(
     environment(PORT=str(port), DATABASE_URL=url)
     # Tests listen only on loopback; the default of --host is tested above.
     command = [*SOMA, "serve", cell(SHOP), "--platform", "--host=127.0.0.1"]
-    with forked.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as node:
-        try:
-            assert any("listening on" in line for line in node.stderr)
-            assert httpx.put(f"http://127.0.0.1:{port}/note", timeout=60).is_success
-        finally:
-            node.kill()
+    with Node(command, cwd=tmp_path) as node:
+        node.wait_for_log("listening on")
+        assert httpx.put(f"http://127.0.0.1:{port}/note", timeout=60).is_success
     assert not list(tmp_path.rglob("soma.db"))
 
 
@@ -130,7 +125,7 @@ def statuses_and_warnings(folder, source):
         statuses = [httpx.get(f"{server.url}/search", headers=h).status_code for h in headers]
     finally:
         server.stop()
-    return statuses, [line for line in server.log if "warning: " in line]
+    return statuses, [line for line in server.lines if "warning: " in line]
 
 
 @pytest.mark.slow

@@ -16,7 +16,7 @@ import pytest
 from somac.codegen.package import WRITTEN, PackageOptions, package_files
 from somac.codegen.runtime_vendoring import REQUIREMENTS
 from tests.compiler.cli.environments import installing, lowest, requirements
-from tests.compiler.cli.servers import Server
+from tests.support.nodes import Server
 from tests.support.paths import ROOT
 from tests.support.programs import build_package
 

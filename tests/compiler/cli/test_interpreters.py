@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.compiler.cli.environments import environment, interpreter, lowest, requirements
-from tests.compiler.cli.servers import Server
+from tests.support.nodes import Server
 from tests.support.paths import ROOT
 
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")

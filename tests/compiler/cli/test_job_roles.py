@@ -8,8 +8,8 @@ import pytest
 
 from somac.cli import run_command
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 PROGRAM = """
@@ -32,8 +32,7 @@ def serve(tmp_path, capsys):
     def start(*options):
         command = [*SOMA, "serve", "desk.cell", *options]
         started.append(server := Server(command, tmp_path, tmp_path / "data"))
-        bus = wait_until(lambda: [line for line in server.log if "bus: listening" in line])[0]
-        address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"
+        address = server.bus
 
         def calls(command, *words):
             code = run_command(["calls", command, address, *words])
@@ -74,7 +73,7 @@ def test_a_paused_node_lets_an_operator_drop_a_job(serve):
     server, calls = serve("--pause-jobs")
     for name in ("poison", "good"):
         server.call(f"/submit/{name}", method="POST")
-    assert "jobs are paused" in "".join(server.log)
+    assert "jobs are paused" in server.log
     assert "jobs are paused" in calls("list")[1]
     keys = {call["call"]: call["key"] for call in json.loads(calls("list", "--json")[1])["calls"]}
     assert calls("drop", "--all")[0] == calls("drop", "unknown")[0] == 1
@@ -89,7 +88,7 @@ def test_a_paused_node_lets_an_operator_drop_a_job(serve):
 def test_a_web_node_only_enqueues_and_a_job_node_only_runs(serve):
     server, calls = serve("--role", "web")
     server.call("/submit/a", method="POST")
-    assert "no node runs the jobs that 'Desk' enqueues" in "".join(server.log)
+    assert "no node runs the jobs that 'Desk' enqueues" in server.log
     assert calls("resume")[0] == 1
     assert "1 pending\nthis node runs no jobs" in calls("list")[1]
     assert server.stop() == 0
@@ -100,4 +99,4 @@ def test_a_web_node_only_enqueues_and_a_job_node_only_runs(serve):
         status, body = server.call(path)
         assert (status, "only runs jobs" in body["error"]) == (503, True)
     assert server.call("/__soma/ready") == {"status": "ready"}
-    assert "websocket" not in "".join(server.log)
+    assert "websocket" not in server.log

@@ -12,8 +12,8 @@ import pytest
 from somac.cli import run_command
 from tests.compiler.cli.provider import Provider
 from tests.compiler.cli.provider import provider as providing
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 SHOP = """
@@ -137,9 +137,7 @@ def test_an_operator_retries_a_dead_letter_job(
 ) -> None:
     provider.faulty = True
     server = start()
-    wait_until(lambda: any("bus: listening" in line for line in server.log))
-    bus = next(line for line in server.log if "bus: listening" in line)
-    address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"
+    address = server.bus
     server.call("/pay_once/a", method="POST")
     server.call("/pay_once/b", method="POST")
 

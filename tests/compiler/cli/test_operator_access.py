@@ -16,8 +16,8 @@ import pytest
 from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
 from somart.core.base import limits
-from tests.compiler.cli.servers import Server, bus_of
 from tests.support.commands import SOMA, python_module, run_soma
+from tests.support.nodes import Server
 
 pytestmark = pytest.mark.slow
 
@@ -62,7 +62,7 @@ def shop(tmp_path_factory):
     server = Server([*SOMA, "serve", "shop.cell"], folder, folder / "data")
     try:
         server.call("/seed", {})
-        server.address, server.keys, server.folder = bus_of(server), keys, folder
+        server.keys, server.folder = keys, folder
         yield server
     finally:
         server.kill()
@@ -71,7 +71,7 @@ def shop(tmp_path_factory):
 @pytest.fixture
 def evaluate(shop, capsys):
     def run(*words):
-        code = run_command(["eval", shop.address, *words])
+        code = run_command(["eval", shop.bus, *words])
         out, err = capsys.readouterr()
         return code, (err if code else out).strip()
 
@@ -90,7 +90,7 @@ def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
     assert "invariant" in evaluate("--write", 'notes.set("b", "2")  stock.set("ink", -1)')[1]
     assert evaluate("--write", 'items.set("2", from_json("5"))')[0] == 1
     assert evaluate("--write", 'notes.set("c", "3")  notes.keys') == (0, '["c"]')
-    assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.log)
+    assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.lines)
     assert any("wrote 1 row" in one["what"] for one in shop.call("/__soma/state")["changes"])
 
 
@@ -155,7 +155,7 @@ def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp
     assert soma("build", cell(source, edition=None), *flags).code == 0
     server = Server(python_module("app"), tmp_path / "dist", tmp_path / "data")
     try:
-        address = bus_of(server)
+        address = server.bus
         done = soma("eval", address, 'sha256("a") |> len()')
         assert (done.out == "64\n") if flags else ("soma build --eval" in done.err), done
         assert soma("purge", address).code == 0
@@ -164,7 +164,7 @@ def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp
 
 
 def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
-    assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 0
+    assert run_command(["export", shop.bus, "-o", str(tmp_path / "a.db")]) == 0
     assert "Shop.cards" in capsys.readouterr().err
     with closing(sqlite3.connect(tmp_path / "a.db")) as db:
         ((key, _name, price, size, _json),) = db.execute("select * from shop_items")
@@ -177,20 +177,20 @@ def test_export_to_sqlite_has_a_column_per_field(shop, tmp_path, capsys):
             (sum(range(60)),)
         ]
         assert db.execute("select id, state from shop_order_history").fetchall() == [("o1", "paid")]
-    assert run_command(["export", shop.address, "-o", str(tmp_path / "a.db")]) == 1
+    assert run_command(["export", shop.bus, "-o", str(tmp_path / "a.db")]) == 1
     assert run_command(["export", str(tmp_path), "-o", str(tmp_path / "b.db")]) == 2
 
 
 def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
     key = str(shop.folder / "data" / "soma.key")
-    assert run_command(["backup", shop.address, "-o", str(tmp_path / "backup")]) == 0
+    assert run_command(["backup", shop.bus, "-o", str(tmp_path / "backup")]) == 0
     options = ["--format", "csv", "--key-file", key, "-o", str(tmp_path / "out")]
     assert run_command(["export", str(tmp_path / "backup"), *options]) == 0
 
     def rows(name):
         return list(csv.DictReader(io.StringIO((tmp_path / "out" / f"{name}.csv").read_text())))
 
-    assert any("audit: backup or export by" in line and "@" in line for line in shop.log)
+    assert any("audit: backup or export by" in line and "@" in line for line in shop.lines)
     assert rows("shop_cards") == [{"key": "ann", "value": "4242"}]
     assert {"key": "'=1+1", "value": "-2"} in rows("shop_stock")
     assert rows("shop_items")[0]["name"] == '<b>ink</b>, "blue"'
@@ -198,7 +198,7 @@ def test_export_to_csv_decrypts_with_the_key(shop, tmp_path):
 
 
 def test_dry_run_requires_the_key_of_encrypted_slots(shop, capsys):
-    assert run_command(["migrate", shop.address, str(shop.folder / "shop.cell")]) == 1
+    assert run_command(["migrate", shop.bus, str(shop.folder / "shop.cell")]) == 1
     assert "pass their key as --key-file" in capsys.readouterr().err
 
 

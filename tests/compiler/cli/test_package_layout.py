@@ -10,7 +10,7 @@ import pytest
 
 from somac import __version__
 from somac.cli.commands import invoke
-from tests.compiler.cli.servers import Server
+from tests.support.nodes import Server
 from tests.support.paths import ROOT
 from tests.support.programs import share_bytecode
 

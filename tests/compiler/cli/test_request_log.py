@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -43,10 +43,10 @@ def test_requests_are_logged_with_their_user_and_target(tmp_path, form):
                     send("GET", path, Cookie=cookie)
             send("GET", "/me")
             send("POST", "/login?password=x", **{"Content-Length": str(2**40)})
-        wait_until(lambda: "→ 413" in "".join(server.log), "the last request is logged")
+        wait_until(lambda: "→ 413" in server.log, "the last request is logged")
     finally:
         server.kill()
-    *lines, anonymous, oversized = (x for x in server.log if "GET /" in x or "→ 413" in x)
+    *lines, anonymous, oversized = (x for x in server.lines if "GET /" in x or "→ 413" in x)
     if form == "json":
         assert [json.loads(line)["user"] for line in lines] == ["ann"] * 4 + [FORGED] * 4
     else:

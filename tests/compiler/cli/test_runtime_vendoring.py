@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import re
 import subprocess
 import sys
 import tomllib
@@ -18,8 +17,8 @@ import pytest
 
 from somac.codegen.runtime_vendoring import BACKENDS, PARTS, REQUIREMENTS, vendor_runtime
 from somart.core import parts
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.programs import RUNTIME, share_bytecode
 from tests.support.waiting import wait_until
 
@@ -197,7 +196,7 @@ def test_minimal_runtime_supports_admin_commands(dist, soma, tmp_path):
         for route in ("/__soma/", "/__soma/state", "/__soma/metrics", "/openapi.json", "/docs"):
             with urllib.request.urlopen(server.url + route, timeout=30) as response:
                 assert response.status == 200
-        bus = "127.0.0.1:" + re.search(r"bus: listening on :(\d+)", "".join(server.log))[1]
+        bus = server.bus
         assert soma("calls", "list", bus).code == 0
         assert "soma build --eval" in soma("eval", bus, "1").err
         assert soma("backup", bus, "-o", "backup.json").code == 0

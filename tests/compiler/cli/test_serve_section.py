@@ -13,8 +13,8 @@ from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
 from somart.core.model.program_spec import ManifestSpec, ServeSpec
 from somart.core.node.options import make_parser, options_of
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA, python_module
+from tests.support.nodes import Server
 from tests.support.programs import build_package
 
 CELL = "cell S { on echo(v: Map) { v } }\n"

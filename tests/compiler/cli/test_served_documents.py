@@ -15,8 +15,8 @@ from click.testing import CliRunner
 from schemathesis.cli import schemathesis
 
 from somart.core.http.auth.api_keys import new_key
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.paths import ROOT
 from tests.support.soak_cases import ci_keeps
 

@@ -16,8 +16,8 @@ from somart.core.base.log_escaping import SECRETS
 from somart.core.errors import SomaError
 from somart.embedded import open_app
 from somart.testing import TestApp
-from tests.compiler.cli.servers import Server
 from tests.support.commands import python_module
+from tests.support.nodes import Server
 from tests.support.programs import compile_text
 
 KEY = "sk_live/" + "0123456789" * 9
@@ -187,7 +187,7 @@ def test_a_built_package_neither_contains_nor_shows_a_secret(soma, cell, shop, t
     assert fee in (7, {"result": 7})
     assert all("[secret]" in str(one) for one in errors)
     assert "sk_live" not in f"{errors}{server.log}"
-    assert re.findall(r"warning: the secret (\w+) is short", str(server.log)) == ["TAGS"]
+    assert re.findall(r"warning: the secret (\w+) is short", server.log) == ["TAGS"]
 
 
 @pytest.mark.slow

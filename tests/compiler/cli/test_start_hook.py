@@ -9,8 +9,8 @@ from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.executor.app import App
 from somart.core.node.lifespan import app_lifespan
 from somart.embedded import open_app
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.programs import compile_text
 
 PROGRAM = """

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 pytest.importorskip("opentelemetry.sdk")
@@ -109,7 +109,7 @@ def test_one_trace_over_three_nodes(
         first = nodes[-1]
         header = {"traceparent": f"00-{TRACE}-00f067aa0ba902b7-01", "tracestate": "a=1, b=2"}
         assert ask(f"{first.url}/order", header) == {"result": "taken"}
-        wait_until(lambda: "/keep/7" in "".join(nodes[0].log), lambda: first.log)
+        wait_until(lambda: "/keep/7" in nodes[0].log, lambda: first.log)
     finally:
         for node in reversed(nodes):
             assert node.stop() == 0
@@ -195,7 +195,7 @@ def test_metric_names_are_stable_and_invalid_variables_warn(collector, tmp_path,
     node = run_relay(collector, tmp_path, monkeypatch, OTEL_TRACES_EXPORTER="none", **wrong)
     assert not collector.spans
     for name, value in wrong.items():
-        assert f"warning: {name}={value} is not supported" in "".join(node.log)
+        assert f"warning: {name}={value} is not supported" in node.log
     # Prometheus appends a unit that the name does not end with, and "ratio" for "1".
     endings = {"": "", "s": "_seconds", "By": "_bytes"}
     assert all(name.endswith(endings[one.unit]) for name, one in collector.metrics.items())

@@ -14,8 +14,8 @@ import pytest
 
 from somac.cli import run_command
 from somart.operator_commands import status_line, terminal
-from tests.compiler.cli.servers import Server, bus_of
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 IMPORT = """
 cell Rows {
@@ -123,7 +123,7 @@ def test_import_backup_and_restore(shows, tmp_path):
     serve = [*SOMA, "serve", "app.cell"]
     server = Server(serve, tmp_path, tmp_path / ".soma_data")
     try:
-        bus = bus_of(server)
+        bus = server.bus
         verifying = r"verifying the backup: 0 MiB \([1-9]\d*%\)"
         shows(f"backup {bus} -o backup-{{}}", "backing up: 0 MiB", verifying)
     finally:

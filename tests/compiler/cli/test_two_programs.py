@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 WAIT_SECONDS = 60
@@ -63,9 +63,7 @@ def eventually(get: Callable[[], Any], wanted: Any) -> None:
 
 def socket_of(server: Server) -> str:
     lines: list[str] = []
-    eventually(
-        lambda: bool(lines.extend(re.findall(r"ws://\S+", "".join(server.log))) or lines), True
-    )
+    eventually(lambda: bool(lines.extend(re.findall(r"ws://\S+", server.log)) or lines), True)
     return lines[0].replace("localhost", "127.0.0.1")
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.compiler.cli.servers import Server
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 
 PROGRAM = """
 cell Coupons {
@@ -27,8 +27,4 @@ def test_startup_warns_that_a_restart_loses_states(tmp_path, durability):
     state = again.call("/look/X")
     again.stop()
     line = " warning: the states of 'coupon' are lost on restart: no slot is [persistent]\n"
-    assert (
-        (line in "".join(first.log))
-        == (state == {"result": "fresh"})
-        == (durability == "ephemeral")
-    )
+    assert (line in first.log) == (state == {"result": "fresh"}) == (durability == "ephemeral")

@@ -10,7 +10,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App
 from somart.core.operations.status.node_overview import state_of
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.programs import compile_text
 from tests.support.waiting import wait_until
 
@@ -53,7 +53,7 @@ def start(folder, url, *options):
     manifest = '[package]\nname = "shop"\nedition = "2028"\n[serve]\nqueue_timeout = 1\n'
     (folder / "soma.toml").write_text(manifest)
     options = ("--dashboard-behind-proxy", "--metrics-port", "0", *options)
-    return NodeProcess(folder, "n1", url, *options, program=folder / "shop.cell")
+    return ServedNode(folder, "n1", url, *options, program=folder / "shop.cell")
 
 
 def metric(node, name, **labels):
@@ -69,7 +69,7 @@ def waiting(state):
 
 def test_series_start_at_zero_and_follow_timers_and_runs(tmp_path):
     with start(tmp_path, None) as node:
-        node.ready()
+        node.wait_ready()
         for handler in ("order", "mail", "ship.packing", "ship.packing (done)", NIGHTLY):
             assert metric(node, "soma_calls_total", handler=handler, result="failed") == 0
         assert metric(node, "soma_http_requests_total", route="/orders", status="500") == 0
@@ -84,7 +84,7 @@ def test_series_start_at_zero_and_follow_timers_and_runs(tmp_path):
 
 def test_due_jobs_are_told_from_later_ones_on_every_worker(tmp_path, database_url):
     with start(tmp_path, database_url, "--role", "web", "--workers", "2") as node:
-        node.ready()
+        node.wait_ready()
         for number in range(3):
             assert node.request("POST", "/orders", {"id": number})[0] == 200
         wait_until(lambda: metric(node, "soma_due_jobs", handler="mail") == 3, "the jobs are due")
@@ -111,8 +111,7 @@ def test_overdue_jobs_degrade_the_verdict(monkeypatch):
 
 
 def test_a_new_job_does_not_hide_an_overdue_one(monkeypatch):
-    program = load_text(PROGRAM, "shop.cell", edition="2028").program
-    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
     with App(spec, StandaloneEngine()) as app:
         app.call("Shop", "order", [1])
         now = app.engine.clock() + 61_000
@@ -125,7 +124,7 @@ def test_a_new_job_does_not_hide_an_overdue_one(monkeypatch):
 
 def test_a_declined_request_of_a_job_is_no_failure(tmp_path):
     with start(tmp_path, None) as node:
-        node.ready()
+        node.wait_ready()
         assert node.request("POST", "/charges")[0] == 200
         for handler in ("charge", "charge_outside"):
             refused = partial(metric, node, "soma_calls_total", handler=handler, result="refused")
@@ -135,7 +134,7 @@ def test_a_declined_request_of_a_job_is_no_failure(tmp_path):
 
 def test_jobs_that_wait_for_their_rate_are_not_late(tmp_path):
     with start(tmp_path, None) as node:
-        node.ready()
+        node.wait_ready()
         assert node.request("POST", "/newsletter")[0] == 200
         wait_until(lambda: metric(node, "soma_due_jobs", handler="send") == 4, "one has run")
         assert metric(node, "soma_oldest_due_job_seconds", handler="send") == 0
@@ -143,7 +142,7 @@ def test_jobs_that_wait_for_their_rate_are_not_late(tmp_path):
 
 def test_the_call_that_blocks_a_cell_is_named_until_it_ends(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as provider, start(tmp_path, None) as node:
-        node.ready()
+        node.wait_ready()
         provider.settimeout(30)
         order = {"port": provider.getsockname()[1]}
         payer = threading.Thread(target=node.request, args=("POST", "/pay", order))

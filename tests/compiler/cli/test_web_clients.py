@@ -13,8 +13,8 @@ import httpx
 import pytest
 import requests
 
-from tests.compiler.cli.servers import Server
 from tests.compiler.cli.web_program import wall
+from tests.support.nodes import Server
 
 pytestmark = pytest.mark.slow
 NOTE = {"text": "größer als 007", "stars": 5}

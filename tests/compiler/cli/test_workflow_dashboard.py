@@ -11,9 +11,9 @@ from playwright.sync_api import expect
 from somac.cli.commands import invoke
 from somac.cli.service_commands.top_and_show import entity_lines
 from tests.compiler.cli.hour_ago import MANIFEST, write_program
-from tests.compiler.cli.servers import Server
 from tests.support.browser import needs_browser, opened_browser
 from tests.support.commands import SOMA
+from tests.support.nodes import Server
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -77,8 +77,8 @@ def test_a_parked_run_keeps_its_job_until_it_is_aborted(server):
     for page in ("", "state", "metrics", "entity/1"):
         with urlopen(f"{server.url}/__soma/{page}", timeout=30) as response:
             shown += response.read().decode()
-    assert "step 'booking' of 'trip'" in "".join(server.log)
-    assert not [word for word in " ".join([shown, *server.log]).split() if "_wf_" in word]
+    assert "step 'booking' of 'trip'" in server.log
+    assert not [word for word in " ".join([shown, *server.lines]).split() if "_wf_" in word]
     assert "tok_secret" not in shown
 
     assert act(server, "move", lifecycle="trip", entity=1, to="waiting").status_code == 409

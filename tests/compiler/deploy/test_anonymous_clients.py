@@ -12,9 +12,9 @@ import yaml
 
 from somac.cli import run_command
 from somart.core.http.routes import routing
-from tests.backends.cluster.processes import build
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support import forked
+from tests.support.clusters import build
+from tests.support.nodes import ServedNode
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import wait_until
 
@@ -104,8 +104,8 @@ def test_no_page_shows_a_stored_value(tmp_path, package, own_network, kind, back
 def test_only_the_option_for_a_proxy_opens_a_program_with_policies(tmp_path, option):
     (tmp_path / "nodes.cell").write_text(PROGRAM)
     (tmp_path / "soma.toml").write_text(MANIFEST)
-    with NodeProcess(tmp_path, "n1", None, option, program=tmp_path / "nodes.cell") as node:
-        node.ready()
+    with ServedNode(tmp_path, "n1", None, option, program=tmp_path / "nodes.cell") as node:
+        node.wait_ready()
         remote = {"X-Forwarded-For": "203.0.113.9"}
         status, body, _ = node.request("GET", "/__soma/entity/1", headers=remote)
         is_open = option == "--dashboard-behind-proxy"

@@ -14,9 +14,9 @@ import pytest
 
 from somac.cli import run_command
 from tests.backends.cluster.machines import Network
-from tests.backends.cluster.processes import MANIFEST, build
 from tests.compiler.deploy.images import TOOLS, Image, inside, process_in
 from tests.compiler.deploy.pods import Pod, StatefulSet
+from tests.support.clusters import MANIFEST, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -56,7 +56,7 @@ def address_of(node):
 
 def waits_for(node, *seeds):
     """Return whether a node is unready, and names exactly these seeds as the reason."""
-    if node.ready():
+    if node.is_ready():
         return False
     try:
         reason = str(node.request("GET", "/__soma/ready").body)
@@ -71,7 +71,7 @@ def sell(node):
 
 
 def has_the_sale(node):
-    return node.ready() and "12A" in str(node.request("GET", "/seats").body)
+    return node.is_ready() and "12A" in str(node.request("GET", "/seats").body)
 
 
 def soak(*values):

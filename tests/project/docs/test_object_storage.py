@@ -9,8 +9,8 @@ from random import Random
 import httpx
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.project.docs.pages import MANIFEST, fences
+from tests.support.nodes import ServedNode
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -62,8 +62,8 @@ def api(bucket, tmp_path, monkeypatch):
     monkeypatch.setenv("S3_ENDPOINT", str(bucket.base_url))
     monkeypatch.setenv("S3_KEY_ID", KEY_ID)
     monkeypatch.setenv("S3_SECRET", SECRET)
-    with NodeProcess(tmp_path, "node", "", program=program) as node:
-        address = f"http://{node.ready().address}"
+    with ServedNode(tmp_path, "node", "", program=program) as node:
+        address = f"http://{node.wait_ready().address}"
         with httpx.Client(base_url=address, timeout=60, trust_env=False) as client:
             yield client
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 import socket
-import subprocess
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -24,8 +22,8 @@ from wsproto.events import (
 )
 
 from somart.core.http.auth.api_keys import add_to_file, new_key
-from tests.support import forked
 from tests.support.commands import SOMA
+from tests.support.nodes import Node
 
 HALL = """
 cell Hall {
@@ -41,7 +39,7 @@ cell Hall {
 SECONDS = 20
 
 
-class Node:
+class Hall(Node):
     """`soma serve` on free ports, with a revocable API key."""
 
     def __init__(self, folder: Path) -> None:
@@ -51,21 +49,7 @@ class Node:
         )
         self.keys = folder / "api.keys"
         self.keys.touch()
-        self.process = forked.Popen(
-            [*SOMA, "serve", "hall.cell", "-p", "0"],
-            cwd=folder,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        assert self.process.stderr is not None
-        lines = []
-        for line in self.process.stderr:
-            lines.append(line)
-            if " websocket: " in line:
-                break
-        told = "".join(lines)
-        self.port = int(re.findall(r"listening on http://localhost:(\d+)", told)[0])
-        self.socket_port = int(re.findall(r"websocket: \D*(\d+)", told)[0])
+        super().__init__([*SOMA, "serve", "hall.cell", "-p", "0"], cwd=folder)
 
     def new_key(self, user: str) -> dict[str, str]:
         """Create a key and return its header. It is valid until `keys` is emptied."""
@@ -109,17 +93,15 @@ class SocketClient:
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    running = Node(tmp_path_factory.mktemp("hall"))
-    yield running
-    running.process.terminate()
-    assert running.process.wait(timeout=60) == 0
-    assert running.process.stderr is not None
-    running.process.stderr.close()
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hall]:
+    with Hall(tmp_path_factory.mktemp("hall")) as running:
+        running.wait_for_log("websocket: ")
+        yield running
+        assert running.stop() == 0
 
 
 @pytest.mark.slow
-def test_an_event_stream_requires_authorization(node: Node) -> None:
+def test_an_event_stream_requires_authorization(node: Hall) -> None:
     with pytest.raises(urllib.error.HTTPError, match="401"):
         node.ask("/listen")
     stream = node.ask("/listen", node.new_key("till"))
@@ -134,7 +116,7 @@ def test_an_event_stream_requires_authorization(node: Node) -> None:
 
 
 @pytest.mark.slow
-def test_a_websocket_requires_authorization(node: Node) -> None:
+def test_a_websocket_requires_authorization(node: Hall) -> None:
     with closing(SocketClient(node.socket_port, {})) as stranger:
         refused = next(stranger.events())
         assert isinstance(refused, RejectConnection)

@@ -35,7 +35,7 @@ cell A {
     on _end(id: String, how: String) { ends.set(id, push(ends.get(id) ?? [], how)) }
 }
 """
-NODE: ContextVar[Node] = ContextVar("node")
+NODE: ContextVar[JobNode] = ContextVar("node")
 
 program = cache(compile_text)
 
@@ -50,7 +50,7 @@ class Request(NamedTuple):
     began: float
 
 
-class Node:
+class JobNode:
     def __init__(self, cluster, name, text):
         self.name, self.network = name, Network(Random(name))
         self.app = App(program(text), RemoteStore(cluster.database, self.network))
@@ -82,7 +82,7 @@ class Cluster:
 
     def start(self, *names, text=None):
         for name in names:
-            self.nodes[name] = Node(self, name, text or self.text)
+            self.nodes[name] = JobNode(self, name, text or self.text)
             self.nursery.start_soon(self.nodes[name].run)
 
     async def post(self, _url, id):

@@ -28,7 +28,7 @@ cell Lamps {
 """)
 
 
-class Node:
+class SimulatedDiskApp:
     """The program on a simulated disk, with so many bytes for its tables."""
 
     def __init__(self, cache: int) -> None:
@@ -68,7 +68,7 @@ def test_state_counts_match_the_rows(actions: list[tuple[str, str]], cache: int)
     """This holds whatever changes during the count."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", 2)
-        node, there = Node(cache), dict[str, tuple[str, int]]()
+        node, there = SimulatedDiskApp(cache), dict[str, tuple[str, int]]()
         for action, lamp in actions:
             if action == "count":
                 node.app.engine.index_some()
@@ -95,7 +95,7 @@ def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "LATE_COUNTED", 4)
-    node, lamps = Node(0), [f"lamp {number * 7 % 30}" for number in range(30)]
+    node, lamps = SimulatedDiskApp(0), [f"lamp {number * 7 % 30}" for number in range(30)]
     node.catch_up()
     for lamp in lamps:
         node.turn(lamp, "lit")
@@ -113,7 +113,7 @@ def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
 
 
 def test_incomplete_counts_are_flagged() -> None:
-    node = Node(0)
+    node = SimulatedDiskApp(0)
     node.turn("a", "lit")
     node.start()
 
@@ -127,7 +127,7 @@ def test_incomplete_counts_are_flagged() -> None:
 
 
 def test_an_entity_that_transitions_before_a_flush_is_counted_once() -> None:
-    node = Node(limits.CACHE_BYTES)
+    node = SimulatedDiskApp(limits.CACHE_BYTES)
     node.turn("a", "lit")
     node.app.call("Lamps", "buy", ["a"])
     assert node.machine.entities.counts.counts == {"dark": 0, "lit": 1, "broken": 0}

@@ -44,7 +44,7 @@ CALLS = st.lists(st.tuples(st.sampled_from(LAMPS), st.integers(1, 2)), min_size=
 FATES = ["stored"] * 4 + ["refused", "crashed", "closed", "copied", "swept", "set back"]
 
 
-class Node:
+class GroupCommitApp:
     """An app whose calls are written in groups, and the times of the steps that were stored."""
 
     def __init__(self, folder: Path) -> None:
@@ -139,7 +139,7 @@ def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
 def test_no_transition_is_lost_or_duplicated(life: list[tuple[Calls, str]], most: int) -> None:
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         shrink(patch, most)
-        node = Node(Path(folder))
+        node = GroupCommitApp(Path(folder))
         for calls, fate in [*life, ([], "crashed"), ([], "closed")]:
             node.live(calls, fate)
             assert node.histories() == node.stored
@@ -151,7 +151,7 @@ def test_a_commit_group_writes_one_history_row(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shrink(monkeypatch, 2_000)
-    node, all_of_them = Node(tmp_path), [(lamp, 1) for lamp in LAMPS]
+    node, all_of_them = GroupCommitApp(tmp_path), [(lamp, 1) for lamp in LAMPS]
     node.live(all_of_them, "stored")
     node.engine.close_database()
     assert (len(node.rows("pages")), node.rows("shelves")) == (1, {})
@@ -166,7 +166,7 @@ def test_a_commit_group_writes_one_history_row(
 
 
 def test_a_transition_reads_no_history(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     with monkeypatch.context() as patch:
         shrink(patch, 100)
         for _ in range(5):
@@ -186,7 +186,7 @@ def test_a_transition_reads_no_history(tmp_path: Path, monkeypatch: pytest.Monke
 def test_expired_history_is_deleted_on_an_idle_node(
     tmp_path: Path,
 ) -> None:
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     node.live([(lamp, 1) for lamp in LAMPS], "stored")
     for day in range(1, 100):
         node.live([], "swept")
@@ -212,7 +212,7 @@ def test_history_of_queued_commits_is_not_written_with_an_earlier_group(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "BATCH_TRANSACTIONS", 1)
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     after, commits = node.call([("a", 1), ("aa", 1)]), node.engine.commits
     commits.settle(commits.write(commits.take_group()))
     node.restart("crashed")
@@ -230,7 +230,7 @@ def test_many_transitions_in_one_millisecond_keep_their_times_and_order() -> Non
 
 
 def test_histories_in_the_old_row_format_are_continued(tmp_path: Path) -> None:
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     node.app.close()
     with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
         row = ("a", "5\tlit\tturn\tann\t\n", "string", 5, 90 * DAY)
@@ -243,7 +243,7 @@ def test_histories_in_the_old_row_format_are_continued(tmp_path: Path) -> None:
 
 
 def test_damaged_history_pages_reject_transitions_but_allow_shutdown(tmp_path: Path) -> None:
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     node.live([(lamp, 1) for lamp in LAMPS], "stored")
     node.engine.close_database()
     with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
@@ -254,7 +254,7 @@ def test_damaged_history_pages_reject_transitions_but_allow_shutdown(tmp_path: P
 
 
 def test_a_copy_after_a_restore_keeps_old_lines_while_new_ones_arrive(tmp_path: Path) -> None:
-    node = Node(tmp_path)
+    node = GroupCommitApp(tmp_path)
     node.live([("a", 2)], "copied")
     node.now += 1
     history = node.app.Lamps.soma_bound[0].entities.past

@@ -28,7 +28,7 @@ SIMPLE = "every 1h { each 1 i in range(0, 5) { note(i) } }"
 program = cache(lambda timers: compile_text(PROGRAM.format(timers=timers)))
 
 
-class Node:
+class CrashingTimers:
     """A data directory whose timers are due, and on which processes run and crash."""
 
     def __init__(self, folder, timers):
@@ -84,7 +84,7 @@ class Node:
     ],
 )
 def test_a_run_is_finished_after_a_crash_at_any_step(tmp_path, timers, expected):
-    node = Node(tmp_path, timers)
+    node = CrashingTimers(tmp_path, timers)
     for lines in range(1, len(expected.split())):
         node.crash_after(lines)
     assert node.finish() == expected.split()
@@ -94,21 +94,23 @@ def test_a_run_is_finished_after_a_crash_at_any_step(tmp_path, timers, expected)
 def test_items_are_stored_in_parts_and_deleted_in_batches(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "RUN_PART_CHARS", 8)
     monkeypatch.setattr(limits, "RUN_PARTS_DELETED", 3)
-    node = Node(tmp_path, 'every 1h { each 1 x in list("a", "ü", 1.5, true, 7, 8) { note(x) } }')
+    node = CrashingTimers(
+        tmp_path, 'every 1h { each 1 x in list("a", "ü", 1.5, true, 7, 8) { note(x) } }'
+    )
     node.crash_after(1)
     assert node.stored > 6
     assert node.finish() == ["a", "ü", "1.5", "true", "7", "8"]
 
 
 def test_a_run_resumes_after_its_block_is_reordered(tmp_path):
-    node = Node(tmp_path, SIMPLE)
+    node = CrashingTimers(tmp_path, SIMPLE)
     node.crash_after(1)
     node.timers = 'every 9h { each 1 i in range(0, 5) { note("other") } }\n// moved\n' + SIMPLE
     assert node.finish() == ["0", "1", "2", "3", "4"]
 
 
 def test_a_run_whose_block_was_removed_is_reported(tmp_path):
-    node = Node(tmp_path, SIMPLE.replace("5", "500"))
+    node = CrashingTimers(tmp_path, SIMPLE.replace("5", "500"))
     node.crash_after(1)
     node.timers = SIMPLE.replace("note(i)", "note(-i)")
     node.run_until(lambda: node.said)
@@ -117,7 +119,7 @@ def test_a_run_whose_block_was_removed_is_reported(tmp_path):
 
 
 def test_a_failed_batch_ends_the_run_permanently(tmp_path):
-    node = Node(
+    node = CrashingTimers(
         tmp_path, "every 1h { each 1 i in range(0, 5) { require i != 2 else Two note(i) } }"
     )
     node.run_until(lambda: node.said)
@@ -126,11 +128,13 @@ def test_a_failed_batch_ends_the_run_permanently(tmp_path):
 
 
 def test_a_run_that_cannot_be_persisted_continues_and_is_logged(tmp_path):
-    node = Node(tmp_path, "every 1h { each 1 f in list(n => n + 1) { note(f(1)) } }")
+    node = CrashingTimers(tmp_path, "every 1h { each 1 f in list(n => n + 1) { note(f(1)) } }")
     assert node.finish() == ["2"]
     assert "will not resume after a crash" in node.said[0]
 
 
 def test_a_variable_that_may_be_unassigned_is_not_read_early(tmp_path):
     body = "each 1 i in list(1) { note(if i > 1 { x } else { i }) }"
-    assert Node(tmp_path, f"every 1h {{ if rows.len > 9 {{ x = 1 }}  {body} }}").finish() == ["1"]
+    assert CrashingTimers(
+        tmp_path, f"every 1h {{ if rows.len > 9 {{ x = 1 }}  {body} }}"
+    ).finish() == ["1"]

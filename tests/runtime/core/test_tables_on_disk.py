@@ -75,7 +75,7 @@ def program() -> ProgramSpec:
     return ProgramSpec("p", (type("C", (Cell,), {"soma_name": "C", **slots}),))
 
 
-class Node:
+class SimulatedDiskApp:
     """A program on a simulated disk, with so many bytes for its tables."""
 
     def __init__(self, cache: int) -> None:
@@ -171,7 +171,7 @@ DELETION_FAILS = [
 @example(DELETION_FAILS, 4_000)
 @given(LIFE, st.sampled_from([1, 4_000, 30_000]))
 def test_a_table_behaves_the_same_on_disk_as_in_memory(life: list[Any], cache: int) -> None:
-    small, large = Node(cache), Node(limits.CACHE_BYTES)
+    small, large = SimulatedDiskApp(cache), SimulatedDiskApp(limits.CACHE_BYTES)
     for what, operations in life:
         assert list(small.live(what, operations)) == list(large.live(what, operations))
     everything = [(kind, name, ()) for kind in KINDS for name in ("len", "keys", "values", "list")]
@@ -313,7 +313,7 @@ def test_cached_rows_are_not_tracked_by_the_garbage_collector() -> None:
 
 def test_a_table_that_moves_to_disk_keeps_its_rows_cached() -> None:
     """To let them go all at once would stop the node."""
-    node = Node(100_000)
+    node = SimulatedDiskApp(100_000)
     table = node.slot("plain").table
     while table.resident:
         node.commit("commit", [("plain", "set", (str(table.total()), 1))])
@@ -450,7 +450,7 @@ def test_startup_reads_little_of_a_large_table(
 def test_operations_on_keys_read_no_rows_from_disk(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    node = Node(cache=1)
+    node = SimulatedDiskApp(cache=1)
     node.commit("commit", [(name, "set", (f"k{n}", LARGE)) for n in range(20)])
     list(node.live("restart", []))
     node.commit("commit", [(name, "len", ())])

@@ -18,6 +18,7 @@ from websockets.sync.client import connect
 from somart.core.backends.sqlite.database import Database
 from somart.core.base.limits import LOCK_WAIT_MS
 from tests.runtime.embedding.shop_servers import SERVERS, SHOP, Answer, Server, serving
+from tests.support.nodes import Node
 from tests.support.programs import build_package
 
 pytestmark = pytest.mark.slow
@@ -48,14 +49,8 @@ def node(dist: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Serve
     """Run the same package on its built-in server."""
     data = tmp_path_factory.mktemp("node")
     command = [sys.executable, "-m", "shop", "-p", "0", "--data", str(data)]
-    process = subprocess.Popen(command, cwd=dist, stderr=subprocess.PIPE)
-    assert process.stderr is not None
-    try:
-        line = next(line for line in process.stderr if b" listening on " in line)
-        yield Server(int(line.rpartition(b":")[2]), process)
-    finally:
-        process.kill()
-        process.communicate()
+    with Node(command, cwd=dist) as running:
+        yield Server(running.port, running.process)
 
 
 REQUESTS: list[tuple[str, str, bytes, dict[str, str]]] = [

@@ -1,14 +1,12 @@
 """A program that stores files, and fixtures that serve it on each backend."""
 
-import http.client
 import json
 import random
 import socket
-from contextlib import closing
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
 MIB = 1024 * 1024
@@ -68,20 +66,12 @@ cell Drive {
 """
 
 
-class Drive(NodeProcess):
-    @property
-    def bus(self):
-        return "127.0.0.1:" + self.wait_for_log(r"bus: listening on \S*:(\d+)")[1]
-
-    def connect(self):
-        return closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60))
+class Drive(ServedNode):
+    patience = 60
 
     def send(self, method, path, body=None, headers=None):
         """Return the status, the body and the headers of Ann's request."""
-        with self.connect() as connection:
-            connection.request(method, path, body, ANN | (headers or {}))
-            response = connection.getresponse()
-            return response.status, response.read(), response.headers
+        return self.exchange(method, path, body, ANN | (headers or {}))
 
     def put(self, path, content, headers=None):
         status, body, _ = self.send("PUT", path, content, headers)
@@ -133,6 +123,6 @@ def start(backend, request, tmp_path):
         bus = () if url or "--data" in options else ("--data", "data")
         node = Drive(tmp_path, "node", url, *bus, *options, program=tmp_path / "app.cell")
         node.source = url or node.bus
-        return node.ready()
+        return node.wait_ready()
 
     return start_node

@@ -14,9 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.runtime.http.socket_nodes import HANDSHAKE, RunningNode, node, read_until
+from tests.runtime.http.socket_nodes import HANDSHAKE, node, read_until
 from tests.support.browser import CHROMIUM, opened_browser
 from tests.support.commands import SOMA, run_soma
+from tests.support.nodes import Node
 from tests.support.paths import ROOT
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -51,11 +52,11 @@ http {
 """
 
 
-def configuration(folder: Path, port: int, running: RunningNode, bare: bool) -> str:
+def configuration(folder: Path, port: int, running: Node, bare: bool) -> str:
     """Return the documented nginx configuration, adapted to these ports and to loopback."""
     shown = re.search(r"^```nginx\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
     assert shown is not None
-    sockets = running.line("websocket:").rpartition(":")[2]
+    sockets = running.socket_port
     locations = shown[1].replace(":8080", f":{running.port}").replace(":8081", f":{sockets}")
     if bare:
         locations = re.sub(r"proxy_set_header .*", "", locations)
@@ -67,7 +68,7 @@ def configuration(folder: Path, port: int, running: RunningNode, bare: bool) -> 
 
 
 @contextmanager
-def nginx_before(running: RunningNode, folder: Path, bare: bool = False) -> Iterator[int]:
+def nginx_before(running: Node, folder: Path, bare: bool = False) -> Iterator[int]:
     """Run nginx as a subprocess and yield its port. It uses TLS if `folder` has `tls.pem`."""
     port = free_port()
     file = folder / "nginx.conf"
@@ -101,7 +102,11 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
 
         assert ask("GET", "/add/1/2") == (200, b'{"result": 3}')
         # The dashboard is for local callers, and a proxied client may be anywhere.
-        assert running.get("/__soma/")[0] == running.get("/__soma/cluster")[0] == 200
+        assert (
+            running.exchange("GET", "/__soma/").status
+            == running.exchange("GET", "/__soma/cluster").status
+            == 200
+        )
         for path in ("/__soma/", "/__soma/cluster"):
             status, told = ask("GET", path)
             assert (status, b"forbidden" in told) == (403, True)

@@ -41,7 +41,7 @@ REKEYED = (
 
 def test_a_version_that_does_not_stream_leaves_stored_files_alone(tmp_path):
     with start(tmp_path, STREAMING) as node:
-        node.ready().put("/file", b"tea")
+        node.wait_ready().put("/file", b"tea")
         node.put("/note", b"tea")
         node.put("/queue", b"tea")
     for text in (PLAIN, REKEYED):
@@ -69,9 +69,9 @@ def test_the_plan_names_the_slots_that_may_hold_files(tmp_path, capfd):
 
 def test_uploads_wait_for_the_end_of_a_deploy(tmp_path, database_url):
     with start(tmp_path, PLAIN, database_url, "old") as old:
-        old.ready()
+        old.wait_ready()
         with start(tmp_path, STREAMING, database_url, "new") as new:
-            status, body, _ = new.ready().send("PUT", "/file", b"tea")
+            status, body, _ = new.wait_ready().send("PUT", "/file", b"tea")
             assert (status, b"the deploy is not complete" in body) == (503, True), body
             old.kill()
             wait_until(lambda: new.send("PUT", "/file", b"tea")[0] == 200, "the upload is stored")
@@ -83,11 +83,11 @@ def test_a_purge_fails_if_it_cannot_examine_the_files(tmp_path):
         on count() [GET "/count"] { counts.len }
     }"""
     with start(tmp_path, without_files) as node:
-        node.ready()
+        node.wait_ready()
     with start(tmp_path, STREAMING) as node:
-        node.ready().put("/file", b"tea")
+        node.wait_ready().put("/file", b"tea")
     with start(tmp_path, without_files) as node:  # a rollback, which keeps the unknown slot
-        assert "which this version cannot purge" in failure_of("purge", node.ready().bus)
+        assert "which this version cannot purge" in failure_of("purge", node.wait_ready().bus)
 
 
 def test_a_program_that_does_not_stream_keeps_its_released_schema():
@@ -101,7 +101,7 @@ def test_stored_files_keep_their_slot_from_becoming_eventual(tmp_path):
         on put(file: File) [PUT "/file", max_body("1MiB")] { files.set("a", file) }
     }"""
     with start(tmp_path, lone) as node:
-        node.ready().put("/file", b"tea")
+        node.wait_ready().put("/file", b"tea")
     for shard in ("", "shard: files, "):
         scale = f"scale {{ {shard}replicas: 2, consistency: eventual }}\n"
         output = failed_start(tmp_path, scale + lone)

@@ -55,14 +55,14 @@ def test_a_migration_keeps_a_file_in_its_chunks(change, backend, tmp_path, reque
     monkeypatch.setenv("SOMA_COMPLETE_AFTER", "1")
     url = request.getfixturevalue("database_url") if backend == "postgres" else None
     with start(tmp_path, DRIVE, url) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
         node.stop()
     (tmp_path / "next.cell").write_text(NEXT_VERSIONS[change])
     assert run_command(["migrate", "--write", "node.cell", "next.cell"]) == 0
     with start(tmp_path, (tmp_path / "next.cell").read_text(), url) as node:
         node.wait_for_log("migration 1 of Drive: done")
         node.source = url or node.bus
-        node.ready().purge()
+        node.wait_ready().purge()
         assert node.file_rows() == (CHUNKS, 2)
         assert node.send("GET", "/doc")[1] == SMALL
         assert node.send("DELETE", "/doc")[0] == 200
@@ -71,7 +71,7 @@ def test_a_migration_keeps_a_file_in_its_chunks(change, backend, tmp_path, reque
 
 def test_stored_files_keep_their_slot_from_becoming_versioned(tmp_path):
     with start(tmp_path, DRIVE) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
     output = failed_start(tmp_path, DRIVE.replace("persistent, ref", "persistent, versioned, ref"))
     assert "it could not change rows with streamed files (1 row)" in output
 
@@ -82,18 +82,18 @@ def test_a_conversion_into_a_versioned_slot_fails_before_it_starts(tmp_path):
     )
     step = "migrate 1 { convert docs(doc: Doc) into files { doc.file } }"
     with start(tmp_path, DRIVE) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
     with start(tmp_path, moving.replace("on put", f"{step}\non put")) as node:
         node.wait_for_log("error: .* row \"a\" of slot 'docs': cannot store a streamed file")
     with start(tmp_path, DRIVE) as node:
-        assert node.ready().send("GET", "/doc")[1] == SMALL
+        assert node.wait_ready().send("GET", "/doc")[1] == SMALL
 
 
 def test_a_trial_of_init_cannot_put_a_file_into_a_list(tmp_path):
     listing = REKEYED.replace("memory {", "memory { files: List<File> [persistent]\n")
     hook = "on init() { files.append(_doc().file) }"
     with start(tmp_path, DRIVE) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
     output = failed_start(tmp_path, listing.replace("on put", f"{hook}\non put"))
     assert "the previous version still works" in output
 
@@ -104,9 +104,9 @@ def test_files_are_noticed_in_a_record_that_has_replaced_file(tmp_path):
         "1, file }", "1, file: { ...file } }"
     )
     with start(tmp_path, DRIVE) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
     with start(tmp_path, retyped) as node:
-        node.ready()
+        node.wait_ready()
     plain = retyped.replace(', max_body("2MiB")', "").replace("send_file(", "to_json(")
     assert "would lose streamed files (1 row)" in failed_start(tmp_path, plain)
 
@@ -136,7 +136,7 @@ def test_files_are_noticed_in_the_results_of_an_unfinished_all(tmp_path):
         }
     }"""
     with start(tmp_path, packing) as node:
-        node.ready().put("/doc", b"tea")
+        node.wait_ready().put("/doc", b"tea")
         node.source = node.bus
         wait_until(lambda: _holders(node) == ["Drive._wf_pack__runs#runtime"], "a part has ended")
     output = failed_start(tmp_path, packing.replace(', max_body("2MiB")', ""))
@@ -165,18 +165,18 @@ def test_a_backup_after_a_rollback_has_the_newer_versions_data(backend, tmp_path
         }
     }"""
     with start(tmp_path, old) as node:
-        node.ready()
+        node.wait_ready()
     with start(tmp_path, new) as node:
-        node.ready().put("/doc", SMALL)
+        node.wait_ready().put("/doc", SMALL)
     url = request.getfixturevalue("database_url") if backend == "postgres" else None
     (restored := tmp_path / "restored").mkdir()
     (restored / "soma.toml").write_text((tmp_path / "soma.toml").read_text())
     with start(tmp_path, old) as node:
-        node.source = node.ready().bus
+        node.source = node.wait_ready().bus
         target = ("--database", url) if url else ("--data", str(restored / "data"))
         node.soma("restore", str(node.backup()), *target)
     with start(restored, new, url) as node:
-        assert node.ready().get("/show") == [["first"], "waiting"]
+        assert node.wait_ready().get("/show") == [["first"], "waiting"]
         node.source = url or node.bus
         assert _holders(node, "\twaiting\t") == ["Drive.#machine.review.#shelves"]
         node.call("approve")

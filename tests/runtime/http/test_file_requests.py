@@ -60,7 +60,7 @@ def start(tmp_path):
         (tmp_path / "app.cell").write_text(text)
         options = () if url else ("--data", "data")
         node = Drive(tmp_path, "node", url, *options, program=tmp_path / "app.cell")
-        return node.ready()
+        return node.wait_ready()
 
     return start_node
 

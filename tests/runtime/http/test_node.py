@@ -45,7 +45,9 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
         cell B { on b() [GET "/b"] { 2 } }""")
     command = (*SOMA, "serve", str(source))
     with node(tmp_path / "data", program=command) as running:
-        listed = [one for one in running.lines if one.startswith(("cell:", "handlers:"))]
+        listed = [
+            line for line in map(said, running.lines) if line.startswith(("cell:", "handlers:"))
+        ]
         assert listed == ["cell: A", "handlers: [a, ws]", "cell: B", "handlers: [b]"]
 
 
@@ -53,7 +55,7 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
-        assert running.lines[:7] == [
+        assert list(map(said, running.lines[:7])) == [
             f"soma serve v{VERSION}",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
@@ -63,12 +65,12 @@ def test_node_startup_and_shutdown(tmp_path: Path) -> None:
             f"dashboard: http://localhost:{port}/__soma/",
             "---",
         ]
-        assert running.get("/add/1/2") == (200, b'{"result": 3}')
-        assert running.get("/put/pen/3") == (200, b'{"ok": true}')
-        assert running.get("/__soma/ready")[0] == 200
+        assert running.exchange("GET", "/add/1/2")[:2] == (200, b'{"result": 3}')
+        assert running.exchange("GET", "/put/pen/3")[:2] == (200, b'{"ok": true}')
+        assert running.exchange("GET", "/__soma/ready").status == 200
         assert running.stop() == 0
     with node(tmp_path / "data") as again:
-        assert again.stop(signal.SIGINT) == 0
+        assert again.stop(by=signal.SIGINT) == 0
 
 
 @pytest.mark.slow
@@ -76,7 +78,6 @@ def test_a_signal_lets_the_request_in_flight_finish(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         with socket.create_connection(("127.0.0.1", running.port), timeout=60) as client:
             client.sendall(b"GET /nap/400 HTTP/1.1\r\nHost: here\r\n\r\n")
-            assert running.process.stderr is not None
             with socket.create_connection(("127.0.0.1", running.port), timeout=60) as other:
                 other.sendall(b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n")
                 assert other.recv(4096).startswith(b"HTTP/1.1 200")  # so the nap has begun
@@ -89,16 +90,16 @@ def test_a_signal_lets_the_request_in_flight_finish(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_second_signal_ends_a_node_at_once(tmp_path: Path) -> None:
-    with node(tmp_path / "data") as running:
-        assert running.process.stderr is not None
-        with socket.create_connection(("127.0.0.1", running.port), timeout=60) as client:
-            client.sendall(b"GET /nap/600000 HTTP/1.1\r\nHost: here\r\n\r\n")
-            assert running.get("/add/1/2")[0] == 200  # so the nap has begun
-            running.process.send_signal(signal.SIGTERM)
-            while said(running.process.stderr.readline()) != "stopping":
-                assert running.process.poll() is None
-            assert running.stop() == 0  # well before the grace period ends
-            assert client.recv(4096) == b""
+    with (
+        node(tmp_path / "data") as running,
+        socket.create_connection(("127.0.0.1", running.port), timeout=60) as client,
+    ):
+        client.sendall(b"GET /nap/600000 HTTP/1.1\r\nHost: here\r\n\r\n")
+        assert running.exchange("GET", "/add/1/2").status == 200  # so the nap has begun
+        running.process.send_signal(signal.SIGTERM)
+        running.wait_for_log(": stopping\n")
+        assert running.stop() == 0  # well before the grace period ends
+        assert client.recv(4096) == b""
 
 
 @pytest.mark.slow
@@ -110,8 +111,8 @@ def test_sighup_and_logrotate(tmp_path: Path) -> None:
     try:
         with node(tmp_path / "data") as running:
             running.process.send_signal(signal.SIGUSR1)
-            assert running.get("/add/1/2") == (200, b'{"result": 3}')
-            assert running.stop(signal.SIGHUP) == 0
+            assert running.exchange("GET", "/add/1/2")[:2] == (200, b'{"result": 3}')
+            assert running.stop(by=signal.SIGHUP) == 0
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
         with node(tmp_path / "data") as running:
             status = Path(f"/proc/{running.process.pid}/status").read_text()
@@ -153,7 +154,7 @@ def test_a_signal_delivered_to_another_thread_is_handled() -> None:
 @pytest.mark.slow
 def test_streams_and_sockets_over_tcp_end_with_the_node(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
-        port = int(running.line("websocket:").rpartition(":")[2])
+        port = running.socket_port
         with (
             socket.create_connection(("127.0.0.1", port), timeout=60) as chat,
             socket.create_connection(("127.0.0.1", running.port), timeout=60) as stream,
@@ -164,7 +165,7 @@ def test_streams_and_sockets_over_tcp_end_with_the_node(tmp_path: Path) -> None:
             assert read_until(chat, b"}").endswith(b'{"got": "hi"}')
             stream.sendall(b"GET /feed HTTP/1.1\r\nHost: here\r\n\r\n")
             read_until(stream, b'"connected"}')
-            assert running.get("/put/pen/3")[0] == 200
+            assert running.exchange("GET", "/put/pen/3").status == 200
             assert b'data: ["pen", 3]' in read_until(stream, b"3]")
             assert b'{"event":"stocked","data":["pen", 3]}' in read_until(chat, b"}")
             running.process.send_signal(signal.SIGTERM)
@@ -182,7 +183,7 @@ def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
         def put(worker: int) -> None:
             for number in range(100_000):
                 try:
-                    status, _ = running.get(f"/put/w{worker}-{number}/{number}")
+                    status = running.exchange("GET", f"/put/w{worker}-{number}/{number}").status
                 except (OSError, http.client.HTTPException):
                     return  # killed
                 assert status == 200
@@ -198,7 +199,7 @@ def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
         for worker in workers:
             worker.join()
     with node(tmp_path / "data", "--quiet") as again:
-        stored = json.loads(again.get("/all_stock")[1])
+        stored = json.loads(again.exchange("GET", "/all_stock").body)
         assert len(acknowledged) > 20
         assert {key: stored.get(key) for key in acknowledged} == acknowledged
         assert again.stop() == 0

@@ -191,6 +191,6 @@ def test_files_are_encrypted_restored_and_migrated(start, backend, tmp_path):
     (tmp_path / "app.cell").write_text(after)
     options = ("--data", str(tmp_path / "restored"))
     with Drive(tmp_path, "copy", None, *options, program=tmp_path / "app.cell") as node:
-        assert node.ready().send("GET", "/doc")[1] == secret
+        assert node.wait_ready().send("GET", "/doc")[1] == secret
         node.soma("purge", node.bus)
         assert node.send("GET", "/doc")[1] == secret

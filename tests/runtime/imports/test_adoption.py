@@ -10,9 +10,9 @@ from somac.cli.data_commands.export import compiled_program
 from somart import SomaError
 from somart.core.base import limits
 from somart.embedded import open_app
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.runtime.imports.adopted_projects import create_project, execute, exported
 from tests.runtime.imports.import_service import Service
+from tests.support.nodes import ServedNode
 
 pytestmark = pytest.mark.slow
 
@@ -104,9 +104,9 @@ def test_sqlite_may_break_its_own_declarations(tmp_path, capsys):
     first = exported(folder)["a_b"][0]
     assert [*first.values()] == [1, "", "2020-01-01T10:00:00.000Z", "xy", "abcd", 1.0]
     execute(source, "update b set bad = 8")
-    with NodeProcess(tmp_path, "app", "", program=folder / "main.cell") as node:
-        bus = node.ready().wait_for_log(r"bus: listening on :(\d+)")[1]
-        assert run_command(["import", f"127.0.0.1:{bus}", source]) == 1
+    with ServedNode(tmp_path, "app", "", program=folder / "main.cell") as node:
+        bus = node.wait_ready().bus
+        assert run_command(["import", bus, source]) == 1
     assert "b: 1 in the source, 1 in Main.b, 1 missing or different" in capsys.readouterr().out
 
 
@@ -124,8 +124,8 @@ def test_the_active_users_of_django_can_log_in(tmp_path, capsys):
     )
     create_project(source, folder, capsys)
     assert run_command(["import", str(folder), source]) == 0
-    with NodeProcess(tmp_path, "app", "", program=folder / "main.cell") as node:
-        node.ready()
+    with ServedNode(tmp_path, "app", "", program=folder / "main.cell") as node:
+        node.wait_ready()
         for name, password, status in (("ann", "tea", 200), ("ann", "", 401), ("bob", "tea", 401)):
             body = {"username": name, "password": password}
             assert node.request("POST", "/login", body)[0] == status

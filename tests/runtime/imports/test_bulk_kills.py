@@ -4,8 +4,8 @@ import sys
 
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support import forked
+from tests.support.nodes import ServedNode
 
 SHOP = """cell type User { id: Int, email: String, partner: Int }
 cell Shop {
@@ -33,7 +33,7 @@ def send_or_die(load, request):
     return send(load, request)
 BulkLoad._send = send_or_die
 """
-ROWS, BUS_PORT = 1500, r"bus: [^\n]*:(\d+)"
+ROWS = 1500
 
 
 @pytest.mark.slow
@@ -47,19 +47,19 @@ def test_kills_while_staging_and_publishing(backend, tmp_path, request):
     serve = ["-c", WITH_SMALL_STEPS, "serve", str(tmp_path / "app.cell")]
 
     def load(node, killed_at):
-        address = node.address if url else f"127.0.0.1:{node.wait_for_log(BUS_PORT)[1]}"
+        address = node.address if url else node.bus
         words = ["import", address, str(tmp_path / "users.csv")]
         words += ["--database", url] if url else []
         command = [sys.executable, "-c", KILLED_AT + WITH_SMALL_STEPS, killed_at, *words]
         return forked.run(command, capture_output=True, text=True, cwd=node.directory, timeout=120)
 
-    with NodeProcess(tmp_path, "node", url, command=serve) as node:
+    with ServedNode(tmp_path, "node", url, command=serve) as node:
         for phase in ("rows staged", "storing: 800"):
-            killed = load(node.ready(), phase)
+            killed = load(node.wait_ready(), phase)
             assert killed.returncode == -9, killed.stderr
             assert node.call("size") == 0
-    with NodeProcess(tmp_path, "node", url, command=serve) as node:
-        assert node.ready().call("size") == 0
+    with ServedNode(tmp_path, "node", url, command=serve) as node:
+        assert node.wait_ready().call("size") == 0
         resumed = load(node, "never")
         assert "resuming: 1,501 rows were staged already" in resumed.stderr
         assert "unique(email)" in resumed.stderr

@@ -9,7 +9,7 @@ import pytest
 from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -58,7 +58,7 @@ def start(request, tmp_path):
     (tmp_path / "app.cell").write_text(SHOP)
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     url = request.getfixturevalue("database_url") if request.param == "postgres" else None
-    return lambda: NodeProcess(tmp_path, "node", url, program=tmp_path / "app.cell")
+    return lambda: ServedNode(tmp_path, "node", url, program=tmp_path / "app.cell")
 
 
 def prices(node):
@@ -71,7 +71,7 @@ def wait_for_status(node, field, value):
 
 def test_a_job_applies_each_batch_once_across_failures_and_a_kill(start):
     with start() as node:
-        node.ready().call("fill", size=1000)
+        node.wait_ready().call("fill", size=1000)
         node.call("flag", name="fail", at=250)
         node.call("flag", name="hang", at=650)
         node.call("begin", by="1.00")
@@ -80,7 +80,7 @@ def test_a_job_applies_each_batch_once_across_failures_and_a_kill(start):
         wait_for_status(node, "progress", {"done": 300, "total": 500})
         node.call("flag", name="hang", at=-1)
     with start() as node:
-        wait_for_status(node.ready(), "state", "done")
+        wait_for_status(node.wait_ready(), "state", "done")
         assert node.get("/status")["result"] == 1
         assert prices(node) == ["2.50"] * 500
 
@@ -94,7 +94,7 @@ def test_a_job_applies_each_batch_once_across_failures_and_a_kill(start):
 
 def test_streams_follow_policies_and_types_and_show_a_failure(start):
     with start() as node:
-        assert node.ready().get("/items.csv") == "id,owner,unitPrice\n"
+        assert node.wait_ready().get("/items.csv") == "id,owner,unitPrice\n"
         node.call("fill", size=2500)
         _, table, headers = node.request("GET", "/items.csv")
         assert table.splitlines() == ["id,owner,unitPrice"] + [
@@ -112,13 +112,13 @@ def test_streams_follow_policies_and_types_and_show_a_failure(start):
 
 def test_a_download_omits_the_fields_of_a_newer_version(start, tmp_path):
     with start() as node:
-        node.ready().call("fill", size=4)
+        node.wait_ready().call("fill", size=4)
     (tmp_path / "app.cell").write_text(SHOP.replace("owner: String", "owner: String, tax: Int = 7"))
     with start() as node:
-        node.ready().call("fill", size=2)
+        node.wait_ready().call("fill", size=2)
     (tmp_path / "app.cell").write_text(SHOP)
     with start() as node:
-        assert node.ready().get("/items.csv") == "id,owner,unitPrice\n0,all,1.50\n2,all,1.50\n"
+        assert node.wait_ready().get("/items.csv") == "id,owner,unitPrice\n0,all,1.50\n2,all,1.50\n"
 
 
 def test_the_search_runs_the_batches_of_a_job():

@@ -8,8 +8,8 @@ from random import Random
 import httpx
 import pytest
 
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.commands import soma_exit_code
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -44,9 +44,9 @@ def serving(folder, *options, source=PROGRAM, url=""):
     (program := folder / "app.cell").write_text(source)
     (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     with (
-        NodeProcess(folder, "a", url, "-p", str(free_port()), *options, program=program) as node,
+        ServedNode(folder, "a", url, "-p", str(free_port()), *options, program=program) as node,
         httpx.Client(
-            base_url=f"http://{node.ready().address}", timeout=120, trust_env=False
+            base_url=f"http://{node.wait_ready().address}", timeout=120, trust_env=False
         ) as api,
     ):
         for key, content in CONTENTS.items():

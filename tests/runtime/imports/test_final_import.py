@@ -7,9 +7,9 @@ import pytest
 from somac.cli import run_command
 from somart import SomaError
 from somart.core.base import limits
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.runtime.imports.adopted_projects import execute
 from tests.runtime.imports.import_service import Service
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 
 SHOP = """cell type Order { id: Int, status: String }
@@ -99,10 +99,10 @@ def test_the_way_out_works_on_a_running_service(backend, source, tmp_path, capsy
     with ExitStack() as stack:
 
         def start(name, *options):
-            node = NodeProcess(
+            node = ServedNode(
                 tmp_path, name, url, "-p", str(free_port()), *options, program=program
             )
-            return stack.enter_context(node).ready()
+            return stack.enter_context(node).wait_ready()
 
         nodes = [start("a")]
         if backend == "cluster":
@@ -110,8 +110,7 @@ def test_the_way_out_works_on_a_running_service(backend, source, tmp_path, capsy
         if url:
             target = [nodes[0].address, source, "--database", url]
         else:
-            bus = nodes[-1].wait_for_log(r"bus: listening on :(\d+)")[1]
-            target = [f"127.0.0.1:{bus}", source]
+            target = [nodes[-1].bus, source]
 
         def mirror(*options):
             code = run_command(["import", *target, "--existing", "mirror", *options])

@@ -9,10 +9,10 @@ from somac.cli import run_command
 from somac.data import import_mirror
 from somart import SomaError
 from somart.core.base import limits
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.runtime.imports.adopted_projects import connect, create_project, execute, exported
 from tests.runtime.imports.import_service import Service
 from tests.support import forked
+from tests.support.nodes import ServedNode
 
 SHOP = """cell type User { id: Int, email: String [max_length(9)], boss: Int? }
 cell type Post { author: Int, number: Int }
@@ -178,9 +178,9 @@ def test_a_rehearsal_and_a_final_import(backend, source, tmp_path, capsys, reque
 def test_a_running_node_is_mirrored_from_its_project(source, tmp_path, capsys, monkeypatch):
     create_project(source, folder := tmp_path / "app", capsys)
     monkeypatch.chdir(folder)
-    with NodeProcess(tmp_path, "node", "", program=folder / "main.cell") as node:
-        bus = node.ready().wait_for_log(r"bus: listening on :(\d+)")[1]
-        words = ["import", f"127.0.0.1:{bus}", source, "--existing", "mirror"]
+    with ServedNode(tmp_path, "node", "", program=folder / "main.cell") as node:
+        bus = node.wait_ready().bus
+        words = ["import", bus, source, "--existing", "mirror"]
         for seed in (0, 5):
             fill(source, seed)
             assert run_command(words) == 0

@@ -3,8 +3,8 @@
 import pytest
 
 from somac.cli import run_command
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.runtime.imports.adopted_projects import connect, create_project, execute
+from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -82,8 +82,8 @@ def changed_through_routes(project, backup):
     main = project / "main.cell"
     main.write_text(main.read_text().replace("    on home()", ROUTES))
     options = ["-p", str(free_port()), "--data", str(project / ".soma_data")]
-    with NodeProcess(project.parent, "node", "", *options, program=main) as node:
-        added, deleted = (node.ready().request("POST", "/orders")[1] for _ in range(2))
+    with ServedNode(project.parent, "node", "", *options, program=main) as node:
+        added, deleted = (node.wait_ready().request("POST", "/orders")[1] for _ in range(2))
         for key in (2, deleted["id"]):
             assert node.request("DELETE", f"/orders/{key}")[1] == {"result": True}
         assert run_command(["backup", node.address, "-o", str(backup)]) == 0
@@ -150,8 +150,8 @@ def export_of_one_row(project, source, target, field_type, capsys):
     main = project / "main.cell"
     route = 'on put() [PUT "/doc", public] { docs.set(1, { id: 1, no: 7 }) }\n on home()'
     main.write_text(main.read_text().replace("Bytes?", field_type).replace("on home()", route))
-    with NodeProcess(project.parent, "node", "", "-p", str(free_port()), program=main) as node:
-        node.ready().request("PUT", "/doc")
+    with ServedNode(project.parent, "node", "", "-p", str(free_port()), program=main) as node:
+        node.wait_ready().request("PUT", "/doc")
         record = str(project / "source-tables.toml")
         return run_command(["export", node.address, "--source-tables", record, "-o", target])
 

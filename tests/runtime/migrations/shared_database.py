@@ -39,7 +39,7 @@ async def fill(app):
 until = partial(waiting.until, seconds=60, pause=0.05)
 
 
-class Node:
+class VersionApp:
     """An app on a simulated database, with its log and the errors that fenced it."""
 
     def __init__(self, source, database, seed, latency=0.002):
@@ -72,7 +72,7 @@ class Cluster:
         self.is_down = False
 
     def launch(self, source):
-        node = Node(source, self.database, len(self.nodes))
+        node = VersionApp(source, self.database, len(self.nodes))
         node.app.node, node.is_alive, node.is_ready = f"n{len(self.nodes)}", True, False
         node.app.deploy.census = functools.partial(self._census, node)
         node.deploy, node.scope = Deploy(node.app, node.log.append), trio.CancelScope()

@@ -14,11 +14,11 @@ from somart.core.migrations.runner import run_pending
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
-from tests.backends.cluster.processes import Cluster, build
 from tests.backends.stores.engine_hosts import of_three, on_postgres, run
 from tests.runtime.migrations.feature_shop import CENTS, TIMES, shop
 from tests.runtime.migrations.migration_programs import errors_of, one_quick, spec_of, strong
 from tests.runtime.migrations.migration_steps import call, finish, opened, step, stored
+from tests.support.clusters import Cluster, build
 from tests.support.waiting import wait_until
 
 UNIQUE = "rows: Map<String, User> [persistent, unique(email)]"

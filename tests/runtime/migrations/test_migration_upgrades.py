@@ -26,15 +26,18 @@ from tests.runtime.migrations.migration_programs import (
     spec_of,
     strong,
 )
-from tests.runtime.migrations.shared_database import ROWS, Node, call, fill, in_virtual_time
+from tests.runtime.migrations.shared_database import ROWS, VersionApp, call, fill, in_virtual_time
 from tests.system.simulation.remote_database import RemoteDatabase
 
 
 def test_a_step_that_conflicts_with_requests_shrinks_until_it_commits():
     async def scenario():
         database = RemoteDatabase(wall_clock)
-        await fill(Node(OLD, database, 1).app)
-        app, writer = Node(NEW, database, 2).app, Node(NEW, database, 3, latency=0.0001).app
+        await fill(VersionApp(OLD, database, 1).app)
+        app, writer = (
+            VersionApp(NEW, database, 2).app,
+            VersionApp(NEW, database, 3, latency=0.0001).app,
+        )
         runner = CellRunner(app, app.migrations, app.migrations.cells[0], [].append)
         while runner.progress is None or runner.progress.phase != "converting":
             await runner.step(ROWS, may_start=True)
@@ -65,8 +68,8 @@ def test_steps_on_two_nodes_lose_no_concurrent_write(seed):
 
     async def scenario():
         database = RemoteDatabase(wall_clock)
-        await fill(Node(OLD, database, seed).app)
-        nodes = [Node(NEW, database, seed + index) for index in (1, 2)]
+        await fill(VersionApp(OLD, database, seed).app)
+        nodes = [VersionApp(NEW, database, seed + index) for index in (1, 2)]
 
         async def serve(node, keys):
             async with node.running(), trio.open_nursery() as clients:

@@ -19,7 +19,7 @@ from somart.core.migrations.runner import CellRunner
 from somart.core.model.migration_spec import WrongVersion
 from somart.core.schema.deploy import Deploy
 from tests.runtime.migrations.migration_programs import spec_of, strong
-from tests.runtime.migrations.shared_database import Node, call, in_virtual_time
+from tests.runtime.migrations.shared_database import VersionApp, call, in_virtual_time
 from tests.support.soak_cases import soak_count
 from tests.system.simulation.remote_database import RemoteDatabase
 
@@ -103,7 +103,7 @@ class Deployment:
     async def start(self, version):
         """Start a node, after one that is killed at some point of its start."""
         for seconds in (self.rng.uniform(0, 0.05), 1000):
-            app = Node(version.source, self.database, self.rng.random()).app
+            app = VersionApp(version.source, self.database, self.rng.random()).app
             with trio.move_on_after(seconds):
                 await Deploy(app, print).prepare()
         return version, app

@@ -20,7 +20,7 @@ from tests.runtime.migrations.concurrent_versions import ANN, FIELDS, converting
 from tests.runtime.migrations.migration_hosts import host_of, serving
 from tests.runtime.migrations.migration_programs import one_quick, spec_of, strong
 from tests.runtime.migrations.migration_steps import call, opened, started
-from tests.runtime.migrations.shared_database import Node, in_virtual_time, until
+from tests.runtime.migrations.shared_database import VersionApp, in_virtual_time, until
 from tests.system.simulation.remote_database import RemoteDatabase
 
 REVERT = 'revert users(u: User) { { name: u.name, bio: (), hash: "none" } }'
@@ -186,12 +186,12 @@ def test_a_node_is_not_ready_while_it_cannot_write_a_slot():
     second = first.replace("persistent", "persistent, ttl(1h)")
 
     async def scenario():
-        old = Node(first, database, 1)
+        old = VersionApp(first, database, 1)
         await Deploy(old.app, print).prepare()
         async with old.running():
-            await Deploy(Node(second, database, 2).app, print).prepare()
+            await Deploy(VersionApp(second, database, 2).app, print).prepare()
             await until(old.app.loops.unready)
-            await Deploy(Node(first, database, 3).app, print).prepare()
+            await Deploy(VersionApp(first, database, 3).app, print).prepare()
             await until(lambda: not old.app.loops.unready())
 
     in_virtual_time(scenario)
@@ -199,7 +199,7 @@ def test_a_node_is_not_ready_while_it_cannot_write_a_slot():
 
 def test_a_row_that_is_written_during_the_check_prevents_the_start(monkeypatch):
     database, findings = RemoteDatabase(wall_clock), Survey.findings
-    old, new = (Node(shop(f"email: String{mark}"), database, 1).app for mark in ("?", ""))
+    old, new = (VersionApp(shop(f"email: String{mark}"), database, 1).app for mark in ("?", ""))
 
     async def then_write(survey, differences):
         found = await findings(survey, differences)

@@ -4,8 +4,8 @@ import re
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.backends.postgres.node_processes import NodeProcess
 from tests.support.commands import soma_output
+from tests.support.nodes import ServedNode
 
 SOURCE = Path(__file__).with_suffix(".cell").read_text()
 ROLES = {"olga": "operator", "rita": "operator_readonly", "vic": "viewer"}
@@ -34,15 +34,14 @@ class Helpdesk:
         with ExitStack() as stack:
             for name in names:
                 options = ["--key-file", str(self.key_file)] if url else ["--data", "data", *join]
-                node = NodeProcess(
+                node = ServedNode(
                     self.folder, name, url, *options, program=self.program, command=command
                 )
                 self.nodes.append(stack.enter_context(node))
                 if not url:
-                    port = node.wait_for_log(r"bus: listening on :(\d+)")[1]
-                    join = ["--join", f"127.0.0.1:{port}"]
+                    join = ["--join", node.bus]
             for node in self.nodes:
-                self.node = node.ready()
+                self.node = node.wait_ready()
             self.address = [self.node.address, "--database", url] if url else join[1:]
             yield self
 

@@ -12,7 +12,7 @@ import jwt
 import pytest
 
 from somac.cli import run_command
-from tests.backends.cluster.processes import Cluster, build
+from tests.support.clusters import Cluster, build
 from tests.support.programs import imported_package
 from tests.support.waiting import wait_until
 

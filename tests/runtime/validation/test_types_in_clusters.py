@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.backends.cluster.processes import MANIFEST, Cluster, build
 from tests.runtime.validation.generated_types import TypeGenerator
+from tests.support.clusters import MANIFEST, Cluster, build
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import httpx
 
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -113,12 +113,12 @@ class Service(ExitStack):
     def start(self, program=MAIN, names=()):
         for name in names or self.options:
             options = self.options[name]
-            self.nodes[name] = NodeProcess(
+            self.nodes[name] = ServedNode(
                 self.folder, name, self.database, *options, program=program
             )
             assert self.nodes[name].port  # The next node finds the compiled program in the cache.
         for node in self.nodes.values():
-            node.ready()
+            node.wait_ready()
 
     def upgrade(self):
         """Replace the nodes one by one."""

@@ -14,7 +14,7 @@ import pytest
 from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.model.slot_properties import SlotRules
-from tests.backends.postgres.node_processes import NodeProcess
+from tests.support.nodes import ServedNode
 from tests.system.examples.helpdesk_service import MAIN, Service
 
 pytestmark = pytest.mark.slow
@@ -54,8 +54,8 @@ def test_upgrades_begun_under_0_3_0_finish(tmp_path, monkeypatch):
     def start(days_later):
         shift = recording["time"] + days_later * 86_400 - int(time.time())
         command = ["-c", SHIFTED_CLOCK.format(shift), "serve", str(MAIN), "--data", "../data"]
-        service.nodes["n1"] = NodeProcess(tmp_path, "n1", None, command=command)
-        service.nodes["n1"].ready()
+        service.nodes["n1"] = ServedNode(tmp_path, "n1", None, command=command)
+        service.nodes["n1"].wait_ready()
         return service.login("root")
 
     with Service(tmp_path) as service:

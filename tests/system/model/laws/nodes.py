@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import threading
 import traceback
@@ -17,6 +16,7 @@ from somart.core.node.options import options_of
 from somart.core.node.process import ServerNode
 from somart.core.node.shutdown_signals import ShutdownController
 from somart.core.operations.access_log import ServerLog
+from tests.support.processes import Process
 
 TIMEOUT_SECONDS = 30
 PACKAGE = "generated"
@@ -77,24 +77,21 @@ class SourceNode:
 
 
 class PackageNode:
-    """`python -m PACKAGE` in the output folder of `soma build`."""
+    """`python -m PACKAGE` in the output folder of `soma build`, with `SourceNode`'s interface."""
 
     def __init__(self, folder, log_file, arguments):
-        self._log_file = log_file
         command = [sys.executable, "-m", PACKAGE, "--quiet", *arguments]
-        with log_file.open("w") as log:
-            self._process = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
+        self._node = Process(command, PACKAGE, log_file, cwd=folder)
 
     def is_running(self):
-        return self._process.poll() is None
+        return self._node.is_running()
 
     def log(self):
-        return self._log_file.read_text()
+        return self._node.log
 
     def stop(self):
         """Shut the node down, and return whether it ended without an error."""
-        self._process.terminate()
         try:
-            return self._process.wait(TIMEOUT_SECONDS) == 0
+            return self._node.stop(TIMEOUT_SECONDS) == 0
         finally:
-            self._process.kill()
+            self._node.kill()

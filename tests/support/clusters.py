@@ -7,10 +7,8 @@ the intervals, but leaves a node on a busy machine several seconds before it cou
 from __future__ import annotations
 
 import http.client
-import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
@@ -18,13 +16,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from somac.cli import run_command
 from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
 from somart.core.base.editions import LATEST
-from tests.support import forked
+from tests.support.nodes import Node, Response
 from tests.support.ports import free_port
-from tests.support.programs import with_edition
-from tests.support.waiting import WAIT_SECONDS, wait_until
+from tests.support.programs import build_package, with_edition
+from tests.support.waiting import wait_until
 
 PACKAGE = "nodes"
 
@@ -51,28 +48,18 @@ def build(
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "nodes.cell").write_text(source, encoding="utf-8")
     (folder / "soma.toml").write_text(with_edition(manifest, edition), encoding="utf-8")
-    dist = folder / "dist"
-    command = ["build", str(folder / "nodes.cell"), "-o", str(dist), "--runtime", runtime]
-    assert run_command(command) == 0
-    return dist
+    return build_package(folder / "nodes.cell", folder / "dist", "--runtime", runtime)
 
 
 @dataclass
-class Answer:
-    status: int
-    body: Any
-    headers: dict[str, str]
-
-
-@dataclass
-class Node:
-    """One node. `address` is what it listens on, in the network namespace `namespace` if any."""
+class ClusterNode(Node):
+    """A node that keeps its ports and data across starts, in a network namespace if it has one."""
 
     package: Path
     folder: Path
     name: str
-    port: int
-    address: str = "127.0.0.1"
+    port: int = field()  # required, although `Node` has an attribute of this name
+    host: str = "127.0.0.1"
     namespace: str = ""
     environment: dict[str, str] = field(default_factory=dict)
     """Beside that of the test."""
@@ -87,12 +74,12 @@ class Node:
         return self.folder / "data"
 
     @property
-    def bus(self) -> str:
-        return f"{self.address}:{self.port + 2}"
+    def bus_port(self) -> int:
+        return self.port + 2
 
     @property
-    def log(self) -> str:
-        return (self.folder / "log").read_text(encoding="utf-8", errors="replace")
+    def log_file(self) -> Path:
+        return self.folder / "log"
 
     def start(self, *options: str) -> None:
         """Starts the process, and does not wait for it."""
@@ -104,79 +91,26 @@ class Node:
             command = ["ip", "netns", "exec", self.namespace, *command]
         inherited = {k: v for k, v in os.environ.items() if not k.startswith("SOMA_")}
         inherited[TOKEN_VARIABLE] = dashboard_token()
-        with (self.folder / "log").open("ab") as log:
-            self.process = forked.Popen(
-                command, cwd=self.package, stdout=log, stderr=log, env=inherited | self.environment
-            )
+        self.launch(command, cwd=self.package, env=inherited | self.environment)
 
-    def request(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
+    def request(self, method: str, path: str, body: Any = None, **headers: str) -> Response:
         """Send one request on a new connection. Raises OSError if there is no response."""
-        connection = http.client.HTTPConnection(self.address, self.port, timeout=self.patience)
+        named = {name.replace("_", "-"): value for name, value in headers.items()}
+        if path.startswith("/__soma") and self.process is not None:  # as its operator
+            named[TOKEN_HEADER] = dashboard_token()
         try:
-            data = None if body is None else json.dumps(body).encode()
-            named = {name.replace("_", "-"): value for name, value in headers.items()}
-            if path.startswith("/__soma") and self.process is not None:  # as its operator
-                named[TOKEN_HEADER] = dashboard_token()
-            connection.request(method, path, data, named)
-            got = connection.getresponse()
-            text = got.read()
-            kind = got.headers.get_content_type()
-            found = json.loads(text) if kind == "application/json" else text.decode()
-            return Answer(got.status, found, dict(got.headers))
+            response = super().request(method, path, body, named)
         except http.client.HTTPException as error:
             raise OSError(str(error)) from error
-        finally:
-            connection.close()
+        return response._replace(headers=dict(response.headers))
 
-    def as_operator(self, method: str, path: str) -> Answer:
+    def as_operator(self, method: str, path: str) -> Response:
         """Send a request with the dashboard token, so that a 5xx has its details."""
         return self.request(method, path, **{TOKEN_HEADER: dashboard_token()})
-
-    def get(self, path: str) -> Any:
-        """The JSON of a successful GET."""
-        answer = self.request("GET", path)
-        assert answer.status == 200, (path, answer)
-        return answer.body
-
-    def ready(self) -> bool:
-        """Whether the node says so; fails when its process has ended."""
-        assert self.process is not None
-        assert self.process.poll() is None, self.log
-        try:
-            return self.request("GET", "/__soma/ready").status == 200
-        except OSError:
-            return False
-
-    def wait_ready(self) -> None:
-        wait_until(self.ready, f"{self.name} is ready")
-
-    def status(self) -> dict[str, Any]:
-        """Return the response of `/__soma/cluster`."""
-        found: dict[str, Any] = self.get("/__soma/cluster")
-        return found
 
     def observe_change(self) -> dict[str, str]:
         """The members and their states, as this node sees them."""
         return {one["id"]: one["status"] for one in self.status()["members"]}
-
-    def signal(self, number: signal.Signals) -> None:
-        assert self.process is not None
-        self.process.send_signal(number)
-
-    def kill(self) -> None:
-        """SIGKILL: no chance to tidy up."""
-        if self.process is not None and self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
-
-    def stop(self, seconds: float = WAIT_SECONDS) -> int:
-        """SIGTERM, as an operator does it; gives the exit code."""
-        assert self.process is not None
-        self.process.terminate()
-        try:
-            return self.process.wait(timeout=seconds)
-        except subprocess.TimeoutExpired:
-            raise AssertionError(f"{self.name} did not end in {seconds} s\n{self.log}") from None
 
     def wipe(self) -> None:
         """Loses the disk."""
@@ -189,7 +123,7 @@ class Cluster:
 
     package: Path
     folder: Path
-    nodes: list[Node] = field(default_factory=list)
+    nodes: list[ClusterNode] = field(default_factory=list)
 
     def __enter__(self) -> Cluster:
         return self
@@ -198,17 +132,17 @@ class Cluster:
         for node in self.nodes:
             node.kill()
         for node in self.nodes:  # pytest shows it when the test has failed
-            print(f"--- {node.name}\n{node.log if (node.folder / 'log').exists() else ''}")
+            print(f"--- {node.name}\n{node.log if node.log_file.exists() else ''}")
 
-    def add(self, **settings: Any) -> Node:
+    def add(self, **settings: Any) -> ClusterNode:
         """A node that has not been started."""
         name = settings.pop("name", f"n{len(self.nodes) + 1}")
         port = settings.pop("port", None) or free_port()
-        node = Node(self.package, self.folder / name, name, port, **settings)
+        node = ClusterNode(self.package, self.folder / name, name, port, **settings)
         self.nodes.append(node)
         return node
 
-    def grow(self, *options: str) -> Node:
+    def grow(self, *options: str) -> ClusterNode:
         """A node that has joined those before it."""
         joining = ["--join", self.nodes[0].bus] if self.nodes else []
         node = self.add()
@@ -216,7 +150,7 @@ class Cluster:
         node.wait_ready()
         return node
 
-    def of(self, count: int, *options: str) -> Sequence[Node]:
+    def of(self, count: int, *options: str) -> Sequence[ClusterNode]:
         """Grows to that many nodes that all see each other alive."""
         while len(self.nodes) < count:
             self.grow(*options)
