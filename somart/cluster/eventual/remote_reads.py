@@ -7,6 +7,7 @@ from typing import Protocol, TypeVar
 
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import Write
+from .fetched_rows import FetchedRows
 from .replica_state import Replica
 from .shard_search import ShardQuery
 
@@ -96,6 +97,7 @@ class RemoteFetcher:
         self.waiter = waiter
         self.remote: RemoteReader | None = None
         self.replica: Replica | None = None
+        self.fetched_rows = FetchedRows()
 
     def attach(self, remote: RemoteReader, replica: Replica) -> None:
         """Attach the core's reader, and the replica that observes the timestamps of its

@@ -400,6 +400,8 @@ class ReplicatedStore:
         rows = {} if self._core is None else self._core.on_batch(writes)
         undo = self._local.apply(transaction, self._versions)
         for change, write in zip(plan, writes, strict=True):
+            if change.table.remote:
+                self._remote_fetcher.fetched_rows.record_write(change.table, change.key)
             if write.past and (beside := change.table.beside) is not None:
                 beside.add(write.past, expected_ticket)
         ticket = self._finish(changes, plan, rows, undo)

@@ -21,6 +21,7 @@ from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched
 from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...core.txn.transaction import CURRENT
+from .fetched_rows import Readers
 from .remote_reads import KeyCallback, RemoteFetcher, RemoteReader, await_response
 from .replica_state import entry_of_write, from_wire, state_of
 from .shard_search import Position, ShardQuery, entry_at
@@ -58,6 +59,7 @@ class ShardedReader(TableReader):
         "_fetcher",
         "_searches",
         "_unused",
+        "_watched",
         "_with_values",
         "states",
     )
@@ -68,6 +70,7 @@ class ShardedReader(TableReader):
         super().__init__(clock, reads)
         self._fetcher = fetcher
         self._entries: dict[tuple[Table, Key], TableEntry | None] = {}
+        self._watched: list[Readers] = []
         self.states: dict[tuple[Table, Key], KeyState] = {}
         """The replication states of the single keys that were fetched."""
         self._copies: dict[Table, Table] = {}
@@ -115,7 +118,8 @@ class ShardedReader(TableReader):
             def on_response(response: Write | SomaError | None) -> None:
                 # The answer includes this node's writes so far. A later one is a conflict.
                 if self.reads is not None and not isinstance(response, SomaError):
-                    self.reads.keys.setdefault((table, key), table.revision(key))
+                    rows = self._fetcher.fetched_rows
+                    self._watched.append(rows.record_read(self.reads, table, key))
                 on_result(response)
 
             remote.get(table.name, key, on_response)

@@ -214,23 +214,10 @@ VALIDATION = [
 ]
 
 
-async def owner_of(backend, key):
-    """Return a node that serves a sharded row itself.
-
-    Other nodes have a known fault: without a copy, the row's revision is 0 both before and after
-    they delete it, so a concurrent transaction that has read it still commits.
-    """
-    while True:
-        for node in reversed(backend.nodes):
-            if node.store.remote_fetcher.remote.can_read_locally(node.rows.name, key):
-                return node
-        await trio.lowlevel.checkpoint()
-
-
 async def commits_after(backend, read, change):
     """Return whether a transaction commits although `change` was committed after its `read`."""
+    node = backend.last
     await backend.reset(ROWS)
-    node = await owner_of(backend, "b") if backend.name == "sharded" else backend.last
     # A sharded scan also asks other nodes, so it may see a row before this replica has it.
     while not await node.run(lambda t: all(t.get(node.rows, key) for key in ROWS)):
         await trio.lowlevel.checkpoint()
@@ -256,6 +243,23 @@ async def a_commit_validates_exactly_what_was_read(backend):
         assert not await commits_after(backend, read, related), related
         if kind is POINT or backend.name != "etcd":  # etcd cannot look into rows
             assert await commits_after(backend, read, unrelated), unrelated
+
+
+async def a_delete_invalidates_the_readers_on_its_node(backend):
+    """Of a sharded table, the node owns only some of these rows, and has no copy of the others."""
+    node = backend.last
+    rows = {f"fresh{number}": NEW for number in range(12 if backend.name == "sharded" else 1)}
+    await backend.reset(rows)
+    for key in rows:
+        while not await node.run(lambda t, key=key: t.get(node.rows, key)):
+            await trio.lowlevel.checkpoint()
+        transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+        await fetched(transaction.get, node.rows, key)
+        await node.put({key: None})
+        write(transaction, node.rows, {"z": NEW})
+        with pytest.raises(Conflict):
+            await node.store.wait_durable(node.store.commit(transaction))
+    await backend.everywhere([])
 
 
 async def a_failed_transaction_leaves_nothing(backend):
@@ -343,6 +347,7 @@ LAWS = [
     point_reads_return_exact_values,
     ranges_counts_and_queries_see_own_writes,
     a_commit_validates_exactly_what_was_read,
+    a_delete_invalidates_the_readers_on_its_node,
     a_failed_transaction_leaves_nothing,
     concurrent_increments_are_all_counted,
     expired_rows_are_invisible,

@@ -71,7 +71,7 @@ class ReadSet:
     and the `parts` of tables that were read.
     """
 
-    __slots__ = ("keys", "parts", "shapes", "wholes")
+    __slots__ = ("__weakref__", "keys", "parts", "shapes", "wholes")
 
     def __init__(self) -> None:
         self.keys: dict[tuple[Table, Key], int] = {}
