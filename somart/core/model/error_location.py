@@ -36,6 +36,12 @@ def locate(error: BaseException, source_map: SourceMap) -> Location | None:
     return None
 
 
+def _is_query(code: CodeType) -> bool:
+    """Return whether code builds a query. A handler with such a name has a trailing `_`."""
+    name = code.co_name
+    return name.startswith((QUERY_METHOD, QUERY_FUNCTION)) and not name.endswith("_")
+
+
 def call_stack(error: BaseException, source_map: SourceMap) -> list[tuple[Location, str]]:
     """Return an error's location and those of its callers, each with its handler's name or "".
 
@@ -46,7 +52,7 @@ def call_stack(error: BaseException, source_map: SourceMap) -> list[tuple[Locati
     chain: list[tuple[Location, CodeType]] = []
     for entry in frames:
         at = _location(source_map.find_instruction(entry), source_map)
-        if at and chain and chain[-1][1].co_name.startswith((QUERY_METHOD, QUERY_FUNCTION)):
+        if at and chain and _is_query(chain[-1][1]):
             # In the source, a query is part of its handler and not a call.
             chain[-1] = chain[-1][0], entry.tb_frame.f_code
             continue

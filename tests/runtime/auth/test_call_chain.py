@@ -61,3 +61,9 @@ def test_a_failed_test_shows_callers(test):
 def test_a_long_chain_is_shortened():
     served = Served(PROGRAM)
     assert len(callers(failure(served, "ping", 60), served.spec.source_map)) == SHOWN_CALLERS + 1
+
+
+def test_a_handler_that_is_named_like_a_query_method_keeps_its_caller():
+    served = Served(PROGRAM.replace("share", "soma_query_share"))
+    lines = callers(failure(served, "order", 0), served.spec.source_map)
+    assert tuple(line.partition(": ")[0] for line in lines) == CHAIN
