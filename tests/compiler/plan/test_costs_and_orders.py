@@ -381,7 +381,7 @@ def test_a_query_that_is_used_twice_reads_its_rows_once(condition, uses, rows):
 
 
 def test_a_fixed_plan_builds_no_query(monkeypatch):
-    monkeypatch.setattr(std, "query", None)
+    monkeypatch.setattr(std, "slot_query", None)
     body = """return [(s.values |> find(r => r.code == "10"))?.id, s.values |> count(r => r.paid),
         s.values |> filter(r => r.id < 3) |> sort_by("id", "desc") |> take(2) |> pluck("id")]"""
     assert result(body) == [1, 2, [2, 1]]
