@@ -367,7 +367,9 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
         ):
             await timer.runs.run(Block(timer.key, title), body, block)
     except SomaError as failure:
-        if tick is not None and timer.served is not None and timer.served.remote:
+        # An `every` whose due time stayed unserved would be overdue, and repeat without a pause.
+        is_remote = timer.served is not None and timer.served.remote
+        if tick is not None and (is_remote or timer.info.kind == "every"):
             if failure.kind in TRANSIENT or failure.kind == DEPOSED:
                 return False  # the stored due time shows whether to run again
             return await _skip_tick(app, timer, tick, partial(_log_error, app, timer, log))

@@ -150,6 +150,7 @@ def test_a_full_disk_is_reported_and_does_not_make_a_timer_spin(tmp_path, small_
         (node.folder / "data").symlink_to(small_disk / "data")
         node.start()
         node.wait_ready()
+        wait_until(lambda: node.get("/count")["result"], "the timer has run")
         assert not is_full()
         with full(small_disk):
             wait_until(lambda: len(failures()) >= 8, "the timer fails")
