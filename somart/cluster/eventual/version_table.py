@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from heapq import heappop, heappush
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeVar
 
 from ...core.backends.version_rows import VersionInfo, VersionSnapshot
 from ...core.protocols.conflict_resolution import HlcTimestamp
 from ...core.protocols.key_versions import Version, decode_version, encode_version
 from ...core.protocols.ring_hash import segment_of
+
+_Time = TypeVar("_Time", int, HlcTimestamp)
 
 Loader = Callable[[], Iterable[tuple[str, str, int, bool]]]
 """Returns the stored versions as (key, encoded version, expiry time or 0, whether the key has an
@@ -238,13 +240,13 @@ class VersionsInMemory:
 
     def take_expired(self, before: int) -> Iterator[str]:
         while self._expiring and self._expiring[0][0] < before:
-            expires, key = heappop(self._expiring)
+            expires, key = _pop_distinct(self._expiring)
             if self._expires.get(key) == expires:
                 yield key
 
     def take_deleted(self, before: HlcTimestamp, most: int) -> Iterator[str]:
         while most and self._deleted and self._deleted[0][0] < before:
-            stamp, key = heappop(self._deleted)
+            stamp, key = _pop_distinct(self._deleted)
             # Skip a key that was written or incremented after this tombstone.
             if self.get(key) == (stamp, None):
                 most -= 1
@@ -253,3 +255,11 @@ class VersionsInMemory:
     def has_deleted(self, before: HlcTimestamp) -> bool:
         self.ready()
         return any(at < before and self.get(key) == (at, None) for at, key in self._deleted)
+
+
+def _pop_distinct(heap: list[tuple[_Time, str]]) -> tuple[_Time, str]:
+    """Pop the first item with its copies. Undoing a lost commit schedules a version again."""
+    first = heappop(heap)
+    while heap and heap[0] == first:
+        heappop(heap)
+    return first

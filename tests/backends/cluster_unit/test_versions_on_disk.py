@@ -179,6 +179,17 @@ GROWN = [merging("abcdefghijkl"), STORE, merging("m")]
 STORIES = {
     "a part of a move is lost": (12, [*GROWN, REFUSE, *[merging("n"), STORE] * 6]),
     "the end of a move is lost": (12, [*GROWN, STORE, merging("nopq"), REFUSE, *GROWN, STORE]),
+    "a tombstone returns after a lost commit": (
+        0,
+        [
+            merging("a", False),
+            ("expire",),
+            ("transfer_leadership", ["a"]),
+            STORE,
+            REFUSE,
+            ("collect", 0),
+        ],
+    ),
     "a crash in a move": (12, [*GROWN, STORE, ("crash", 12), merging("a"), STORE, ("crash", 12)]),
     "the first of two writes is stored": (0, [*[merging("a")] * 3, STORE, STORE, REFUSE]),
     "a deletion is repeated before it is forgotten": (
