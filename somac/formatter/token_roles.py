@@ -206,7 +206,7 @@ class _RoleAssigner:
             self.marks.indexes.add(opener)
 
     def slot_property(self, node: n.Property) -> None:
-        if node.name == "references":
+        if node.name in ("references", n.TENANT):
             inside = range(self.at[node.span.start], self.after[node.span.end])
             self.marks.indexes.update(at for at in inside if self.words[at] == "[")
 

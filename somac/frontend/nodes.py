@@ -743,6 +743,8 @@ class Slot(Node):
     type: TypeRef
     properties: tuple[Property, ...] = ()
     was: Was | None = None
+    tenant: Property | None = field(default=None, repr=False)
+    """Its `tenant(…)` or `no_tenant`, which loading takes out of `properties`."""
 
 
 class Memory(Node):
@@ -946,6 +948,8 @@ class Rules(Node):
 
 
 CHANGES = "changes"
+TENANT = "tenant"
+"""A slot property, and the annotation of the policy and the rules that loading makes of it."""
 
 
 class DataRule(Node):
@@ -967,6 +971,10 @@ class DataRule(Node):
         """Whether it speaks of transactions, and not of states. See `row_rules.change_of`."""
         return CHANGES in self.annotations
 
+    @property
+    def of_tenant(self) -> bool:
+        return TENANT in self.annotations
+
 
 class Policy(Node):
     """`policy "own notes" [read] for note in slot { … }` (design/serving.md).
@@ -980,6 +988,31 @@ class Policy(Node):
     of_changes: bool  # it has `old -> new`
     rows: ForRows | None
     handler: str = ""
+
+    @property
+    def of_tenant(self) -> bool:
+        return TENANT in self.annotations
+
+
+class Tenant(Node):
+    """`tenant org in slot { … }` (design/tenants.md). The row of its only range names the key.
+
+    Loading turns `rows` into two private handlers, and leaves their names in `role` and `test`.
+    """
+
+    slot: str
+    rows: ForRows | None
+    role: str = ""
+    test: str = ""
+
+    @property
+    def keyword_span(self) -> Span:
+        return Span(self.span.source, self.span.start, self.span.start + len(TENANT))
+
+    @property
+    def generated_span(self) -> Span:
+        """The position of the code that loading adds to the body."""
+        return Span(self.span.source, self.span.end, self.span.end)
 
 
 class Test(Node):
@@ -1134,6 +1167,7 @@ Section = (
     | RecordFields
     | DataRule
     | Policy
+    | Tenant
     | Migration
 )
 

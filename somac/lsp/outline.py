@@ -9,7 +9,7 @@ from ..frontend import nodes as n
 from ..frontend.declarations.absent_callers import written_name
 from ..frontend.declarations.migrations import conversions_of
 from ..frontend.linking.migration_files import without_migration_files
-from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..frontend.program import Program, handlers_of, sections, slots_of, stated_rules
 from ..frontend.source import Span
 from ..reports.query_plans import plans
 from ..resolve.code.effects import describe_effects
@@ -66,7 +66,7 @@ def _child_entries(cell: n.Cell, program: Program) -> tuple[OutlineEntry, ...]:
         for handler in handlers_of(cell).values():
             if handler.name not in conversions and written_name(handler.name) == handler.name:
                 yield OutlineEntry(titles.get(handler.name, handler.name), "handler", handler.span)
-        for rule in sections(cell, n.DataRule):
+        for rule in stated_rules(cell):
             detail = ", ".join(rule.annotations)
             yield OutlineEntry(f'rule "{rule.name}"', "handler", rule.span, detail)
         for migration in sections(cell, n.Migration):

@@ -17,8 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ..frontend import nodes as n
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, stated_rules
 from ..manifest import Manifest
 from ..verify.logic.model_cache import ModelCache
 from .results import Obstacle, Proof
@@ -36,7 +35,7 @@ def prove(
 
     Each gets the full budget; see `ProgramProofs.prove`.
     """
-    has_rules = any(sections(cell, n.DataRule) for cell in program.all_cells)
+    has_rules = any(stated_rules(cell) for cell in program.all_cells)
     if not has_rules and manifest.verify.keys().isdisjoint(("together", "at_most_one", "once")):
         return {}
     from .goals.program_proofs import ProgramProofs

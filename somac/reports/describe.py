@@ -12,7 +12,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.declarations.policies import operations_of
 from ..frontend.linking.migration_files import without_migration_files
-from ..frontend.program import Program, handlers_of, sections
+from ..frontend.program import Program, handlers_of, sections, stated_rules
 from ..frontend.syntax.printer import calendar_text, type_text
 from ..resolve.annotations.scale_settings import scale_json
 from ..resolve.code.jobs import internal_handlers
@@ -71,7 +71,7 @@ def _cell(cell: n.Cell, inner: frozenset[int]) -> dict[str, Any]:
         ],
         "state_machines": [_machine(m) for m in sections(cell, n.Machine)],
         "scheduled": [_timer(t) for t in cell.sections if isinstance(t, (n.Every, n.After))],
-        "rules": [_rule(rule) for rule in sections(cell, n.DataRule)],
+        "rules": [_rule(rule) for rule in stated_rules(cell)],
         "policies": [
             {"name": one.name, "slot": one.slot, "operations": list(operations_of(one))}
             for one in sections(cell, n.Policy)

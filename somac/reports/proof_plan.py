@@ -8,7 +8,7 @@ from ..explore import SearchBudget
 from ..frontend.program import Program
 from ..manifest import REQUIRE_PROOF, Manifest
 from ..prove.goals.program_proofs import ProgramProofs
-from ..verify.selection import Selection, required_rules
+from ..verify.selection import Selection, required_rules, tenant_rules
 
 
 class ProofPlan(NamedTuple):
@@ -40,13 +40,15 @@ def proof_plan(
     required = required_rules(program)
     if budget.is_deep or manifest.verify.get(REQUIRE_PROOF) is True:
         required = frozenset(prop.name for prop in properties)
+    of_tenant = tenant_rules(program)
+    required -= of_tenant
     enforced: set[str] = set()
     if budget.is_short:
         enforced = {prop.name for prop in properties} - required
-        enforced -= selection.requested | selection.skipped_rules
+        enforced -= selection.requested | selection.skipped_rules | of_tenant
         for prop in properties:
             if prop.name in enforced and not prover.holds_by_rejection(prop):
                 enforced.remove(prop.name)
     keys = enforced.intersection(prop.name for prop in properties if prop.is_reference)
-    skipped = selection.skipped_rules | keys
+    skipped = selection.skipped_rules | keys | of_tenant
     return ProofPlan(required, skipped, frozenset(enforced - skipped))

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, sections, stated_rules
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from ..resolve.access.policies import policies_of
 from ..resolve.annotations.scale_settings import consistency_of
@@ -231,7 +231,7 @@ def without_verdicts(
 
 
 def _rules(program: Program) -> list[tuple[n.Cell, n.DataRule]]:
-    return [(cell, rule) for cell in program.all_cells for rule in sections(cell, n.DataRule)]
+    return [(cell, rule) for cell in program.all_cells for rule in stated_rules(cell)]
 
 
 class _Judge:

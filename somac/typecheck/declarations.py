@@ -61,7 +61,10 @@ class Declarations:
         fields = (field for record in self._fields.values() for field in record.values())
         self.has_deep_patches = any(map(self.whole, fields))
         self._policy_spans = {
-            policy.span for cell in program.all_cells for policy in sections(cell, n.Policy)
+            part.span
+            for cell in program.all_cells
+            for part in cell.sections
+            if isinstance(part, n.Policy | n.Tenant)
         }
         self._signals = {
             (id(cell), item.name): item.returns

@@ -10,6 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.base.limits import LOOP_PASSES
 from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ..frontend.program import Program, per_program
+from ..resolve.access.tenants import tenant_of
 from ..resolve.code.bodies import Body
 from ..resolve.code.jobs import job_calls
 from ..resolve.code.name_resolution import resolve
@@ -81,8 +82,12 @@ class ProgramTypes:
         return self._sequential if self.declarations.program.is_generated(body.name) else None
 
     def _reported(self, body: Body, mismatches: list[Mismatch]) -> list[Mismatch]:
-        """Leave out the code that passes a run's variables on, since those have been checked."""
-        if self._sequential_types(body) is None:
+        """Leave out the code that passes a run's variables on, since those have been checked.
+
+        A tenant's test for a role is written for roles of any type.
+        """
+        tenant = tenant_of(self.declarations.program)
+        if self._sequential_types(body) is None and not (tenant and tenant.test.root is body.root):
             return mismatches
         return [x for x in mismatches if x.span not in self.declarations.program.generated_spans]
 

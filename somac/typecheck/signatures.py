@@ -8,6 +8,7 @@ from ..frontend import nodes as n
 from ..frontend.declarations.absent_callers import has_policy_copy
 from ..frontend.program import Program
 from ..resolve.access.policies import policies_of
+from ..resolve.access.tenants import tenant_of
 from ..resolve.annotations.access_control import access_of
 from ..resolve.annotations.routes import unrouted_handlers
 from ..resolve.code.bodies import Body
@@ -87,6 +88,8 @@ class Signatures:
     @cached_property
     def _anonymous(self) -> set[int]:
         policies = {id(one.body.root): one.is_public for one in policies_of(self.program)}
+        if tenant := tenant_of(self.program):
+            policies |= {id(body.root): False for body in (tenant.role, tenant.test)}
 
         def is_open(body: Body) -> bool:
             if id(body.root) in policies:

@@ -18,7 +18,7 @@ from ..frontend.declarations.row_rules import expanded
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.linking.slot_names import resolve_slot_names
 from ..frontend.parser import parse
-from ..frontend.program import Program, sections, slots_of
+from ..frontend.program import Program, sections, slots_of, stated_rules
 from ..frontend.source import Source, Span
 from ..frontend.syntax.shorthands import optional_chain
 from ..manifest import DATA_KEYS, Manifest, span_of_key
@@ -164,7 +164,7 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
         return n.Handler(name, (param,), (), body, span=rule.span)
 
     def section(part: Any) -> Iterator[Any]:
-        if isinstance(part, n.DataRule):
+        if isinstance(part, n.DataRule) and not part.of_tenant:
             yield handler(part)
             if part.enforced or part.of_changes:  # a copy, as names are resolved by identity
                 yield rewrite(part, replace)
@@ -198,7 +198,7 @@ def _uses_of_id(rule: n.DataRule) -> list[n.Name]:
 
 def has_properties(program: Program, manifest: Manifest) -> bool:
     """Return whether the program or its manifest declares a property that needs exploration."""
-    has_rules = any(sections(cell, n.DataRule) for cell in program.all_cells)
+    has_rules = any(stated_rules(cell) for cell in program.all_cells)
     return has_rules or has_manifest_properties(program, manifest)
 
 

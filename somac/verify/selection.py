@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 from ..frontend import nodes as n
 from ..frontend.base.spelling import nearest
 from ..frontend.declarations.foreign_keys import REFERENCES
-from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.program import LIVE_KINDS, Program, sections, stated_rules
 from ..frontend.source import Source
 from ..manifest import Manifest
 from ..resolve.access.policies import RowPolicy, policies_of
@@ -70,6 +70,12 @@ class _Declared(NamedTuple):
 def required_rules(program: Program) -> frozenset[str]:
     """Return the names of the rules that are marked `[proved]`."""
     return frozenset(x.name for x in _in_cells(program) if x.kind == "rule" and x.is_required)
+
+
+def tenant_rules(program: Program) -> frozenset[str]:
+    """Return the names of the rules of a tenant. Proofs may use them, but they get no verdict."""
+    rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
+    return frozenset(rule.name for rule in rules if rule.of_tenant)
 
 
 def required_selection(
@@ -150,7 +156,7 @@ def _live_cells(program: Program) -> list[n.Cell]:
 def _in_cells(program: Program) -> Iterator[_Declared]:
     for cell in _live_cells(program):
         owner = (cell.name,)
-        for rule in sections(cell, n.DataRule):
+        for rule in stated_rules(cell):
             kind: Kind = "foreign key" if REFERENCES in rule.annotations else "rule"
             yield _Declared(kind, rule.name, (rule.name,), owner, rule)
         for policy in sections(cell, n.Policy):

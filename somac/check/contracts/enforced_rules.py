@@ -30,6 +30,8 @@ def enforcement_errors(program: Program) -> Iterator[Diagnostic]:
     """Yield the errors of enforced rules. They also keep a program from running."""
     for cell in program.all_cells:
         for rule in enforced_rules(cell):
+            if rule.of_tenant:  # it reads only the written row, or what a foreign key reads
+                continue
             found = rule_reads(program, cell, rule)
             head = f'rule "{rule.name}" cannot be enforced'
             if REFERENCES in rule.annotations:

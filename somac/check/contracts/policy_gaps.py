@@ -82,11 +82,17 @@ def _stricter_policies(
                 f"a cascade from '{key.target}' {operation}s rows of '{key.slot.name}' without"
                 f' checking policy "{policy.node.name}"'
             )
-            fix = f"remove `{key.on_delete}`, or add `{EXCEPT_CASCADE}` to the policy's annotations"
+            marks = (
+                "the slot's `tenant(…)`" if policy.node.of_tenant else "the policy's annotations"
+            )
+            fix = f"remove `{key.on_delete}`, or add `{EXCEPT_CASCADE}` to {marks}"
             yield replace(warning("W124", message, policy.node, fix), edits=_exemption(policy.node))
 
 
 def _exemption(policy: n.Policy) -> tuple[Edit, ...]:
+    if policy.of_tenant and policy.span.text.endswith(")"):
+        at = policy.span.start + len(policy.span.text[:-1].rstrip().rstrip(","))
+        return (Edit(at, at, f", {EXCEPT_CASCADE}"),)
     if (head := _POLICY_HEAD.match(policy.span.text)) is None:
         return ()
     at = policy.span.start + head.end()
@@ -110,6 +116,8 @@ def _callers_delete(context: CheckContext, slot: n.Slot | None) -> bool:
 
 def _implies(parent: RowPolicy, key: ForeignKey, child: RowPolicy) -> bool:
     """Return whether a child's condition plainly repeats one that its parent's deletion passed."""
+    if child.node.of_tenant:  # a foreign key stays in its tenant
+        return parent.node.of_tenant
     own_key, row = child.body.params[1:3]
     reference = key.path.replace(KEY, own_key) if key.fields is None else f"{row}.{key.path}"
     reference = row if key.path == VALUE else reference

@@ -8,7 +8,17 @@ from itertools import count
 from typing import Any
 
 from somart.core.model.policy_spec import PolicySpec
-from somart.core.model.rule_spec import FOREIGN_KEY, INVARIANT, RULE, RulePart, RuleRead, RuleSpec
+from somart.core.model.rule_spec import (
+    BY_KEY,
+    FIXED_TENANT,
+    FOREIGN_KEY,
+    INVARIANT,
+    RULE,
+    TENANT_REFERENCE,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+)
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -62,7 +72,9 @@ class RuleLowering:
             if routine := self._routine(rule.value):
                 found = rule_parts(self._program, routine.source)
                 parts = tuple(self._part(routine, one, rule.enforced) for one in found)
-                kind = FOREIGN_KEY if REFERENCES in rule.annotations else RULE
+                kind = _kind_of(rule)
+                if kind == TENANT_REFERENCE:
+                    parts = tuple(map(_ignoring_writes_of_parents, parts))
                 spec = RuleSpec(kind, rule.name, self._digest(routine), parts, rule.enforced)
                 yield spec._replace(
                     cascades=CASCADE in rule.annotations, sets_null=SET_NULL in rule.annotations
@@ -185,3 +197,18 @@ class RuleLowering:
             if name not in defaults or field != defaults[name]
         )
         return f"{self._module.use(type(value).__name__)}({', '.join(args)})"
+
+
+def _kind_of(rule: n.DataRule) -> str:
+    if rule.of_tenant:
+        return FIXED_TENANT if rule.of_changes else TENANT_REFERENCE
+    return FOREIGN_KEY if REFERENCES in rule.annotations else RULE
+
+
+def _ignoring_writes_of_parents(part: RulePart) -> RulePart:
+    """A new key has no children yet and a stored one keeps its tenant, so none needs a check."""
+    reads = (
+        read._replace(needs_row=True) if read.parent is not None and read.rows == BY_KEY else read
+        for read in part.reads
+    )
+    return part._replace(reads=tuple(reads))

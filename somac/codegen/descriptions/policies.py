@@ -14,8 +14,9 @@ from ...frontend.declarations.absent_callers import claim_name
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, per_program, slots_of
 from ...resolve.access.audiences import named_slot
-from ...resolve.access.policies import bypasses, depends_on_caller, policies_of, uses_key
+from ...resolve.access.policies import RowPolicy, bypasses, depends_on_caller, policies_of, uses_key
 from ...resolve.access.protected_flow import protected_flow
+from ...resolve.access.tenants import tenant_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.callgraph import CallGraph, call_graph
@@ -52,7 +53,7 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             None if uses is None else tuple(sorted(uses)),
             _sends_events(program),
             parts,
-            shorten(body.block.span.text[1:-1], _CONDITION_CHARS, placeholder=" …"),
+            _condition_text(program, policy),
             None if fields is None else tuple(sorted(fields)),
             _used_of_caller(graph, body),
             tuple(sorted({stored_names(program).of(*slot) for slot in slots})),
@@ -60,6 +61,12 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             id(policy.slot) in _slots_named_by_jobs(program),
             clauses_of(program, policy),
         )
+
+
+def _condition_text(program: Program, policy: RowPolicy) -> str:
+    tenant = tenant_of(program)
+    written = tenant.role if tenant and policy.node.of_tenant else policy.body
+    return shorten(written.block.span.text[1:-1], _CONDITION_CHARS, placeholder=" …")
 
 
 def is_in_condition(routines: Routines, body: Body) -> bool:

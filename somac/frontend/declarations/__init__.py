@@ -1,4 +1,4 @@
-"""Turns policies, rules, settings and migrations into plainer constructs.
+"""Turns policies, tenants, rules, settings and migrations into plainer constructs.
 
-Read `row_rules` first, then `foreign_keys`, `policies` and `migrations`.
+Read `row_rules` first, then `foreign_keys`, `policies`, `tenant_slots` and `migrations`.
 """

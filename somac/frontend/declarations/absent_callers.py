@@ -54,6 +54,14 @@ def has_policy_copy(cell: n.Cell, helper: str) -> bool:
     return any(name != helper == written_name(name) for name in handlers_of(cell))
 
 
+def called_handler(program: Program, cell: n.Cell, name: str) -> tuple[n.Cell, n.Handler] | None:
+    """Return the handler that a name in `cell` calls, with its own cell."""
+    qualifier, _, plain = name.rpartition(".")
+    owner = program.cells_by_name.get(qualifier, cell)
+    own = handlers_of(owner).get(plain)
+    return (owner, own) if own else next(iter(program.handlers_for(cell, name)), None)
+
+
 def with_absence_guards(program: Program) -> Program:
     """Return the program with guarded comparisons in its policies. Names must be resolved."""
     uses = _Uses(program)
@@ -62,6 +70,12 @@ def with_absence_guards(program: Program) -> Program:
         for cell in program.all_cells
         for policy in sections(cell, n.Policy)
         if (handler := handlers_of(cell).get(policy.handler))
+    ]
+    roots += [
+        uses.add(cell, handlers_of(cell)[name], (_Origin.CALLER, _Origin.NONE), is_public=False)
+        for cell in program.all_cells
+        for tenant in sections(cell, n.Tenant)
+        for name in (tenant.role, tenant.test)
     ]
     changed = [
         use for use, body in uses.bodies.items() if body.guarded({}) is not body.handler.body
@@ -149,11 +163,7 @@ class _Body:
         return (node.name, node.args) if isinstance(node, n.Call) else ("", ())
 
     def callee(self, name: str) -> tuple[n.Cell, n.Handler] | None:
-        """Return the handler that a name calls, with its cell."""
-        qualifier, _, plain = name.rpartition(".")
-        cell = self._program.cells_by_name.get(qualifier, self.cell)
-        own = handlers_of(cell).get(plain)
-        return (cell, own) if own else next(iter(self._program.handlers_for(self.cell, name)), None)
+        return called_handler(self._program, self.cell, name)
 
     # --- what may be absent -----------------------------------------------------------------------
 

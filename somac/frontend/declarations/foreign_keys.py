@@ -45,18 +45,28 @@ class ForeignKey(NamedTuple):
 
     @property
     def fields(self) -> list[str] | None:
-        """The fields that lead from a row to the reference, or None if that is in the key."""
-        if self.path.partition("[")[0] == KEY:
-            return None
-        return [] if self.path == VALUE else self.path.split(".")
+        return fields_of(self.path)
+
+    @property
+    def name(self) -> str:
+        """The name of its rule. That is stored, so it has no cell."""
+        target = ".".join(filter(None, (bare_name(self.target), self.target_field)))
+        return f"{self.slot.name}.{self.path}{ARROW}{target}"
 
     def parent(self, program: Program) -> n.Slot | None:
         others = program.slots_for(self.cell, self.target)
         return slots_of(self.cell).get(self.target) or (others[0][1] if others else None)
 
 
-class _Invalid(Exception):
+class InvalidReference(Exception):
     """The arguments are a problem of a declaration and its fix."""
+
+
+def fields_of(path: str) -> list[str] | None:
+    """Return the fields that lead from a row to a path's value, or None if that is in the key."""
+    if path.partition("[")[0] == KEY:
+        return None
+    return [] if path == VALUE else path.split(".")
 
 
 def foreign_keys(cell: n.Cell) -> Iterator[ForeignKey]:
@@ -106,7 +116,7 @@ def with_foreign_key_rules(program: Program) -> tuple[Program, list[Diagnostic]]
         for key in foreign_keys(cell):
             try:
                 rules.append(_rule(key, _checked_type(program, key).optional))
-            except _Invalid as invalid:
+            except InvalidReference as invalid:
                 message = f"invalid foreign key of '{key.slot.name}': {invalid.args[0]}"
                 span, fix = key.declaration.span, invalid.args[1]
                 errors.append(Diagnostic("E117", Severity.ERROR, message, span, fix=fix))
@@ -118,18 +128,23 @@ def with_foreign_key_rules(program: Program) -> tuple[Program, list[Diagnostic]]
 
 
 def _checked_type(program: Program, key: ForeignKey) -> n.TypeRef:
-    """Return the type of the referring value. Raises `_Invalid`."""
+    """Return the type of the referring value. Raises `InvalidReference`."""
     if key.actions not in ([], ["restrict"], [CASCADE], [SET_NULL]):
-        raise _Invalid("unknown action", "write `restrict` (the default), `cascade` or `set_null`")
+        raise InvalidReference(
+            "unknown action", "write `restrict` (the default), `cascade` or `set_null`"
+        )
     if (parent := key.parent(program)) is None:
         near = nearest(key.target, program.slot_spellings)
-        raise _Invalid(
+        raise InvalidReference(
             f"there is no slot '{key.target}'", f"write `{near}`" if near else "name one"
         )
     for slot in (key.slot, parent):
         if slot.type.name != "Map" or len(slot.type.args) != 2:
-            raise _Invalid(f"'{slot.name}' is not a `Map<K, V>`", "write an `[enforced]` rule")
-    found, wanted = _referring_type(program, key), parent.type.args[0]
+            raise InvalidReference(
+                f"'{slot.name}' is not a `Map<K, V>`", "write an `[enforced]` rule"
+            )
+    found = type_at(program, key.slot, key.path, inherits_absence=key.on_delete != SET_NULL)
+    wanted = parent.type.args[0]
     if key.on_delete == SET_NULL:
         _check_nullable(key, found)
     if key.target_field:
@@ -137,23 +152,23 @@ def _checked_type(program: Program, key: ForeignKey) -> n.TypeRef:
         return found
     if tuple_key(parent) and key.path != KEY:
         fix = f"write an `[enforced]` rule with `{parent.name}.has((row.a, row.b))`"
-        raise _Invalid(f"'{parent.name}' has tuple keys", fix)
+        raise InvalidReference(f"'{parent.name}' has tuple keys", fix)
     given, expected = (type_text(one).removesuffix("?") for one in (found, wanted))
     loose = {"Any"} if program.has.typed_keys else {"Any", *_PLAIN_KEYS}
     if given != expected and not (given in loose and expected in _PLAIN_KEYS):
         problem = f"`{key.path}` is {given}, but the keys of '{parent.name}' are {expected}"
-        raise _Invalid(problem, "give both the same type")
+        raise InvalidReference(problem, "give both the same type")
     return found
 
 
 def _check_nullable(key: ForeignKey, referring: n.TypeRef) -> None:
     if key.fields is None:
-        raise _Invalid("`set_null` cannot change a key", "write `cascade`")
+        raise InvalidReference("`set_null` cannot change a key", "write `cascade`")
     if not referring.optional:
         fix = f"declare it as `{type_text(referring)}?`"
-        raise _Invalid(f"`set_null` needs `{key.path}` to be optional", fix)
+        raise InvalidReference(f"`set_null` needs `{key.path}` to be optional", fix)
     if any(prop.name == "immutable" for prop in key.slot.properties):
-        raise _Invalid("`set_null` cannot change an immutable row", "write `cascade`")
+        raise InvalidReference("`set_null` cannot change an immutable row", "write `cascade`")
 
 
 def _check_target_field(
@@ -162,49 +177,57 @@ def _check_target_field(
     name, record = key.target_field, program.records.get(parent.type.args[1].name)
     if not program.has.checked_writes or key.path == KEY:
         problem = "only a typed field, value or key component can refer to a field"
-        raise _Invalid(problem, "use edition 2028 and name a field, or write an `[enforced]` rule")
+        raise InvalidReference(
+            problem, "use edition 2028 and name a field, or write an `[enforced]` rule"
+        )
     types = {field.name: field.type.name for field in record.fields} if record else {}
     if name not in types or name in HIDDEN_FIELDS:
         near = nearest(name, types)
         fix = f"write `{near}`" if near else "name a field of its record type"
-        raise _Invalid(f"the rows of '{parent.name}' have no field '{name}'", fix)
+        raise InvalidReference(f"the rows of '{parent.name}' have no field '{name}'", fix)
     uniques = (prop.args for prop in parent.properties if prop.name == "unique")
     if [name] not in ([getattr(arg, "value", "") for arg in args] for args in uniques):
-        raise _Invalid(f"`{name}` is not unique", f"add `unique({name})` to '{parent.name}'")
+        raise InvalidReference(
+            f"`{name}` is not unique", f"add `unique({name})` to '{parent.name}'"
+        )
     if referring.name != types[name]:
         problem = f"`{key.path}` is {referring.name}, but `{parent.name}.{name}` is {types[name]}"
-        raise _Invalid(problem, "give both the same type")
+        raise InvalidReference(problem, "give both the same type")
     if referring.name not in {*_PLAIN_KEYS, *formatted_types(program)}:
-        raise _Invalid(f"a reference cannot be {referring.name}", "write an `[enforced]` rule")
+        raise InvalidReference(
+            f"a reference cannot be {referring.name}", "write an `[enforced]` rule"
+        )
 
 
-def _referring_type(program: Program, key: ForeignKey) -> n.TypeRef:
-    keys, found = key.slot.type.args
-    if key.fields is None:
+def type_at(program: Program, slot: n.Slot, path: str, inherits_absence: bool = True) -> n.TypeRef:
+    """Return the type of the value at a path in each row. Raises `InvalidReference`."""
+    found = slot.type.args[-1]
+    if (names := fields_of(path)) is None:
+        keys = slot.type.args[0]
         known = {KEY: keys} | {f"{KEY}[{at}]": one for at, one in enumerate(keys.args)}
-        if key.path not in known:
-            raise _Invalid(f"its keys have no `{key.path}`", f"write one of {', '.join(known)}")
-        if key.path != KEY and known[key.path].name in program.sums:
-            raise _Invalid(f"`{key.path}` is a variant", "write an `[enforced]` rule")
-        return known[key.path]
-    for name in key.fields:
+        if path not in known:
+            raise InvalidReference(f"its keys have no `{path}`", f"write one of {', '.join(known)}")
+        if path != KEY and known[path].name in program.sums:
+            raise InvalidReference(f"`{path}` is a variant", "write an `[enforced]` rule")
+        return known[path]
+    for name in names:
         record = program.records.get(found.name)
         fields = {one.name: one.type for one in record.fields} if record else {}
         if name in HIDDEN_FIELDS or "[" in name:
-            raise _Invalid(f"`{name}` cannot be a reference", "rename the field")
+            raise InvalidReference(f"`{name}` cannot be a reference", "rename the field")
         if name not in fields and found.name not in ("Map", "Any"):
             near = nearest(name, fields)
             fix = f"write `{near}`" if near else f"name a field, `{VALUE}` or `{KEY}`"
-            raise _Invalid(f"{found.name} has no field '{name}'", fix)
+            raise InvalidReference(f"{found.name} has no field '{name}'", fix)
         inner = fields.get(name, _ANY)
-        is_inherited = found.optional and key.on_delete != SET_NULL
+        is_inherited = found.optional and inherits_absence
         found = replace(inner, optional=inner.optional or is_inherited)
     return found
 
 
 def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
     """Return `slot.values |> all(row => row.field == () || target.has(row.field))`."""
-    target = bare_name(key.target)  # the rule's name is stored
+    target = bare_name(key.target)
     row, fields = f"{target}_referrer", key.fields
 
     def value(depth: int) -> n.Expr:
@@ -217,7 +240,7 @@ def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
     depth = len(fields or ())
     test: n.Expr = n.Method(n.Name(key.target), "has", (value(depth),))
     if key.target_field:
-        other, target = f"{target}_target", f"{target}.{key.target_field}"
+        other = f"{target}_target"
         is_same = n.Binary("==", n.Field(n.Name(other), key.target_field), value(depth))
         candidates = n.Field(n.Name(key.target), "values")
         test = n.Call("any", (candidates, n.Lambda(other, is_same)), piped=True)
@@ -228,5 +251,5 @@ def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
     rows = n.Field(n.Name(key.slot.name), "keys" if fields is None else "values")
     whole = n.Call("all", (rows, n.Lambda(row, test)), piped=True)
     marks = ("enforced", REFERENCES, *filter(None, [key.on_delete]))
-    rule = n.DataRule(f"{key.slot.name}.{key.path}{ARROW}{target}", whole, marks)
+    rule = n.DataRule(key.name, whole, marks)
     return rewrite(rule, lambda node: replace(node, span=key.declaration.span))

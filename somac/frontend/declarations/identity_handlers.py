@@ -52,7 +52,9 @@ def with_identity_handlers(program: Program) -> Program:
     handlers = identity_handlers(program, *IDENTITY_KINDS)
     if not handlers:
         return program
-    has_policies = any(sections(cell, n.Policy) for cell in program.all_cells)
+    has_policies = any(
+        sections(cell, n.Policy) or sections(cell, n.Tenant) for cell in program.all_cells
+    )
     prepared = {id(handler): _prepared(cell, handler, has_policies) for cell, handler in handlers}
     cells = [
         replace(cell, sections=tuple(prepared.get(id(part), part) for part in cell.sections))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from .. import nodes as n
 from ..ast_walk import rewrite
@@ -47,7 +48,7 @@ def with_policy_handlers(program: Program) -> tuple[Program, list[Diagnostic]]:
                     message = f'invalid policy "{one.name}": {text}'
                     errors.append(Diagnostic("E119", Severity.ERROR, message, node.span, fix=fix))
                     continue
-                handlers.append(_handler(program, owner, one, one.rows, len(handlers) + 1))
+                handlers.append(policy_handler(program, owner, one, len(handlers) + 1))
                 one = replace(one, rows=None, handler=handlers[-1].name)
             found.append(one)
         return replace(owner, sections=(*found, *handlers))
@@ -82,31 +83,47 @@ def _problems(
             yield name, f"the name '{name.name}' is already in use", "choose another"
 
 
-def _handler(
-    program: Program, cell: n.Cell, policy: n.Policy, rows: n.ForRows, number: int
-) -> n.Handler:
-    first, operations = rows.ranges[0], operations_of(policy)
-    start = Span(policy.span.source, policy.span.start, policy.span.start)
+def policy_handler(program: Program, cell: n.Cell, policy: n.Policy, number: int) -> n.Handler:
+    """Return the handler of a policy. `number` tells it from others of the same slot."""
+    assert policy.rows is not None
+    first, operations = policy.rows.ranges[0], operations_of(policy)
+    start = _start(policy)
     untyped = n.TypeRef("Any")
     key, row = (untyped, untyped, *slots_of(cell)[policy.slot].type.args)[-2:]
     if key.name != n.TUPLE and not program.has.typed_keys:
         key = n.TypeRef("String")
-
-    def param(name: n.Name, declared: n.TypeRef, optional: bool = False) -> n.Param:
-        declared = replace(declared, optional=declared.optional or optional, constraints=())
-        return n.Param(
-            name.name, rewrite(declared, lambda x: replace(x, span=start)), span=name.span
-        )
-
-    is_shadowed = REQUEST in program.records or REQUEST in program.sums
+    param = partial(condition_param, policy)
     params = [
-        param(n.Name(CALLER, span=start), untyped if is_shadowed else n.TypeRef(REQUEST)),
+        caller_param(program, policy),
         param(first.key, key) if first.key else param(n.Name("_row_key", span=start), untyped),
         *([param(first.old, row, "insert" in operations)] if first.old else []),
         param(first.row, row, policy.of_changes and "delete" in operations),
     ]
-    name = f"_policy_{number}_{policy.slot}"
+    name = unused_handler_name(cell, f"_policy_{number}_{policy.slot}")
+    result = n.TypeRef("Bool", span=start)
+    return n.Handler(name, tuple(params), (), policy.rows.body, result, span=policy.span)
+
+
+def condition_param(
+    owner: n.Policy | n.Tenant, name: n.Name, declared: n.TypeRef, optional: bool = False
+) -> n.Param:
+    """Return a parameter of the handler that a declaration becomes."""
+    declared = replace(declared, optional=declared.optional or optional, constraints=())
+    declared = rewrite(declared, lambda node: replace(node, span=_start(owner)))
+    return n.Param(name.name, declared, span=name.span)
+
+
+def caller_param(program: Program, owner: n.Policy | n.Tenant) -> n.Param:
+    is_shadowed = REQUEST in program.records or REQUEST in program.sums
+    declared = n.TypeRef("Any" if is_shadowed else REQUEST)
+    return condition_param(owner, n.Name(CALLER, span=_start(owner)), declared)
+
+
+def unused_handler_name(cell: n.Cell, name: str) -> str:
     while name in handlers_of(cell):
         name += "_"
-    result = n.TypeRef("Bool", span=start)
-    return n.Handler(name, tuple(params), (), rows.body, result, span=policy.span)
+    return name
+
+
+def _start(node: n.Node) -> Span:
+    return Span(node.span.source, node.span.start, node.span.start)

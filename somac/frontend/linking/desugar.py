@@ -19,6 +19,8 @@ from ..declarations.migrations import with_conversion_handlers
 from ..declarations.policies import with_policy_handlers
 from ..declarations.row_rules import with_row_rules
 from ..declarations.settings import with_setting_calls, with_settings_cell
+from ..declarations.tenant_roles import with_membership_test, with_role_handler
+from ..declarations.tenant_slots import with_tenant_fields, with_tenant_isolation
 from ..diagnostics import Diagnostic
 from ..expansion.constant_defaults import with_defaults
 from ..expansion.derived_records import with_derived_records
@@ -59,6 +61,7 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             with_plain_types,
             with_cell_guards,
             with_slot_names,
+            with_role_handler,
         ),
         (
             with_identity_handlers,
@@ -69,7 +72,14 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             _with_pipes_as_calls,
             with_derived_records,
         ),
-        (with_foreign_key_rules, with_absence_guards, with_setting_calls, with_defaults),
+        (with_foreign_key_rules, with_tenant_fields),
+        (
+            with_membership_test,
+            with_tenant_isolation,
+            with_absence_guards,
+            with_setting_calls,
+            with_defaults,
+        ),
     )
 
 

@@ -107,7 +107,7 @@ class _SlotNames:
                     return self._reference(node, first)
                 if name == "rows":
                     return _with_first_argument(node, self._own(first.value))
-            case n.Policy(slot=name):
+            case n.Policy(slot=name) | n.Tenant(slot=name):
                 return replace(node, slot=self._own(name))
             case n.ScaleEntry("shard", str(name), others):
                 return replace(node, value=self._own(name), others=tuple(map(self._own, others)))

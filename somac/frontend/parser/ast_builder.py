@@ -560,6 +560,14 @@ class AstBuilder:
         first = rows.ranges[0]
         return n.Policy(name, words, first.slot.name, bool(first.old), rows, span=self.span(tree))
 
+    def visit_tenant(self, tree: ParseTree) -> n.Tenant:
+        *names, body = tree.kids
+        key, slot = (n.Name(word(name), span=self.span(name)) for name in names)
+        head = Span(key.span.source, key.span.start, slot.span.end)
+        ranges = (n.RowRange(None, None, key, slot, span=head),)
+        rows = n.ForRows(ranges, None, self.build(body), span=self.span(tree))
+        return n.Tenant(slot.name, rows, span=self.span(tree))
+
     def visit_for_rows(self, tree: ParseTree) -> n.ForRows:
         *head, body = self.all(tree.kids)
         guard = None if isinstance(head[-1], n.RowRange) else head.pop()
@@ -937,6 +945,9 @@ class AstBuilder:
             fields, *component, target = child.kids
             text = ".".join(map(word, fields.kids)) + "".join(f"[{word(x)}]" for x in component)
             text += " -> " + ".".join(map(word, target.kids))
+            return n.Str(text, (text,), span=self.span(tree))
+        if child.name == "key_component":
+            text = f"_key[{word(child.kids[-1])}]"
             return n.Str(text, (text,), span=self.span(tree))
         if child.name in ("field_path", "lowercase_field"):
             path = child if child.name == "field_path" else child.kids[-1]

@@ -104,7 +104,7 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
 
 def _of_rule(context: Context, body: Body, rule: n.DataRule) -> Property:
     prop = Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
-    prop.is_reference = REFERENCES in rule.annotations
+    prop.is_reference = REFERENCES in rule.annotations or rule.of_tenant
     prop.bodies = (body,)
     if not rule.of_changes:
         prop.covers_all_ids = _is_checked(context, body, rule)

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import cast
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
@@ -114,6 +115,10 @@ def _grounds(
     match node:
         case n.Block((*_, n.ExprStmt(last) | n.Return(last))):
             return _grounds(program, body, last, names, *callers)
+        case n.Block((*_, n.If(test, then, n.Block((n.ExprStmt(n.Bool(False)),))))):
+            return _grounds(
+                program, body, n.Binary("&&", test, cast("n.Expr", then)), names, *callers
+            )
         case n.Binary("&&" | "||" as op, left, right):
             first, second = (_grounds(program, body, x, names, *callers) for x in (left, right))
             joined = first | second if op == "||" else {x | y for x in first for y in second}
@@ -153,6 +158,8 @@ def _words(program: Program, node: n.Node) -> Iterator[str]:
             yield name
         case n.Str(text):
             yield text
+        case n.Match(subject, sugar=True):  # `?.`, or the test for a role in a tenant
+            yield from _words(program, subject)
         case n.Bool(False):
             yield "false"
         case n.Name(name) | n.Method(n.Name(name)) if name in program.slot_spellings:

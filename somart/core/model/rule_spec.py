@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 RULE, INVARIANT, FOREIGN_KEY = "rule", "invariant", "foreign key"
+FIXED_TENANT, TENANT_REFERENCE = "fixed tenant", "reference"
+"""The kinds of the rules that a row keeps its tenant, and that a foreign key stays in it."""
 BY_KEY, BY_FIELD, ANYWHERE = "key", "field", "any"
 CHANGES = "changes"
 TOGETHER, AT_MOST_ONE, ONCE = "together", "at_most_one", "once"

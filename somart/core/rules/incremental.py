@@ -13,7 +13,17 @@ from typing import Any
 from .. import ops
 from ..base import limits
 from ..errors import FAILURES, REQUIRE_FAILED, SomaError, invalid_value, require_failed
-from ..model.rule_spec import ANYWHERE, BY_FIELD, BY_KEY, CHANGES, FOREIGN_KEY, RULE, RuleRead
+from ..model.rule_spec import (
+    ANYWHERE,
+    BY_FIELD,
+    BY_KEY,
+    CHANGES,
+    FIXED_TENANT,
+    FOREIGN_KEY,
+    RULE,
+    TENANT_REFERENCE,
+    RuleRead,
+)
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry, is_reserved_key
@@ -43,7 +53,9 @@ class Violation(SomaError):
         self.status = 409
         if rule_kind == RULE:  # the other titles name slots
             self.client_message = f"the request violates the {title}"
-        elif rule_kind == FOREIGN_KEY:
+        elif rule_kind == FIXED_TENANT:
+            self.client_message = "the request moves an item to another tenant"
+        elif rule_kind in (FOREIGN_KEY, TENANT_REFERENCE):  # another tenant's row seems missing
             self.client_message = "the request refers to a missing item, or removes one in use"
 
 

@@ -39,22 +39,22 @@ class _NotesBase(Cell):
     soma_migrations = ()
     soma_policies = (
         PolicySpec(
-            "notes stay in their organisation",
+            "only members use notes",
             "notes",
             ("read", "insert", "update", "delete"),
-            method="_policy_1_notes",
+            method="_policy_0_notes",
             uses=("org",),
-            condition="Orgs.is_member(note.org, caller.user)",
+            condition="members[(org, caller.user)]?.role",
             fields=("org",),
             of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("bd183864fd88",)),
+            clauses=(("user",), ("109249cb4d3c",)),
         ),
         PolicySpec(
             "authors and admins change a note",
             "notes",
             ("insert", "update", "delete"),
-            method="_policy_2_notes",
+            method="_policy_1_notes",
             uses=("author", "org"),
             condition="note.author == caller.user || Orgs.is_admin(note.org, caller.user)",
             fields=("author", "org"),
@@ -82,15 +82,15 @@ class _NotesBase(Cell):
         ),
         RuleSpec(
             "rule",
-            "a note keeps its organisation and author",
-            "46fe2cd08c2e",
+            "a note keeps its author",
+            "76a9df03d312",
             (
                 RulePart(
                     "_rule_2",
                     reads=(
                         RuleRead("Notes.notes", uses=()),
-                        RuleRead("Notes.notes", uses=("", "author", "org")),
-                        RuleRead("Notes.notes", uses=("", "author", "org")),
+                        RuleRead("Notes.notes", uses=("", "author")),
+                        RuleRead("Notes.notes", uses=("", "author")),
                     ),
                     over="changes",
                 ),
@@ -115,6 +115,22 @@ class _NotesBase(Cell):
                         ),
                     ),
                     over="values",
+                ),
+            ),
+        ),
+        RuleSpec(
+            "fixed tenant",
+            "notes.org",
+            "2cdeb6361b85",
+            (
+                RulePart(
+                    "_rule_4",
+                    reads=(
+                        RuleRead("Notes.notes", uses=()),
+                        RuleRead("Notes.notes", uses=("", "org")),
+                        RuleRead("Notes.notes", uses=("", "org")),
+                    ),
+                    over="changes",
                 ),
             ),
         ),
@@ -166,7 +182,7 @@ class _NotesBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
-        "_policy_2_notes": {
+        "_policy_0_notes": {
             "requests": ("caller",),
             "memory_only": True,
             "inner": True,
@@ -182,16 +198,16 @@ class _NotesBase(Cell):
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_notes_straight(soma_rows)
 
-        def _condition(caller: Value, _row_key: Value, note: Value) -> Value:
+        def _condition(caller: Value, _row_key: Value, _own_row: Value) -> Value:
             async def _operand() -> Value:
-                return await self.app.Orgs.is_member(note["org"], ops.entry(caller, "user"))
+                return await self.app.Orgs._tenant_has_member(caller, _own_row["org"])
 
             return std.Exact(std.Split(_operand, True, False))
 
         return (std.PolicyFilter(lambda caller: None, [std.Reading((".org:Int",), _condition)]),)
 
     def soma_query_list_notes_matches(self: Notes, org: Value, q: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:38"""
+        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:37"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -205,7 +221,7 @@ class _NotesBase(Cell):
         """matches
         |> sort_by("id", "desc")
         |> drop((page - 1) * PAGE_SIZE)
-        |> take(PAGE_SIZE) — main.cell:39"""
+        |> take(PAGE_SIZE) — main.cell:38"""
         return (
             std.as_query(matches)
             .sort_by(std.Order({"id": "Int"}), std.SortBy("id", "desc", (".id:Int",)))
@@ -214,7 +230,7 @@ class _NotesBase(Cell):
         )
 
     def soma_query_list_notes_total(self: Notes, matches: Value) -> Value:
-        """len(matches) — main.cell:43"""
+        """len(matches) — main.cell:42"""
         return std.as_query(matches).len()
 
     def soma_query_policies_of_notes_straight(self: Notes, soma_rows: std.Snapshot) -> Value:
@@ -225,10 +241,10 @@ class _NotesBase(Cell):
                 [
                     std.Reading(
                         (".org:Int",),
-                        lambda caller, _row_key, note: std.Exact(
+                        lambda caller, _row_key, _own_row: std.Exact(
                             std.Split(
-                                lambda: self.app.Orgs.soma_straight_is_member(
-                                    soma_rows, note["org"], ops.entry(caller, "user")
+                                lambda: self.app.Orgs.soma_straight__tenant_has_member(
+                                    soma_rows, caller, _own_row["org"]
                                 ),
                                 True,
                                 False,
@@ -254,12 +270,7 @@ class _NotesBase(Cell):
         async def _step(_row_key: Value) -> Value:
             old: Value = _soma_old
             new = await self.notes.get(_row_key)
-            return (
-                old is None
-                or new is None
-                or new["org"] == old["org"]
-                and new["author"] == old["author"]
-            )
+            return old is None or new is None or new["author"] == old["author"]
 
         return await std.all_async(
             _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_8])
@@ -273,18 +284,32 @@ class _NotesBase(Cell):
 
         return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
 
+    async def _rule_4(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(_row_key: Value) -> Value:
+            _old_row: Value = _soma_old
+            _own_row = await self.notes.get(_row_key)
+            return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
+
+        return await std.all_async(
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_10])
+        )
+
     @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
     async def _policy_1_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
-        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:20"""
-        return await self.app.Orgs.is_member(note["org"], ops.entry(caller, "user"))
-
-    @handler("_policy_2_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
-    async def _policy_2_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
-        """on _policy_2_notes(caller: Request, _row_key: Any, note: Note) — main.cell:22"""
+        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:21"""
         return ops.typed(
             note["author"] == ops.entry(caller, "user")
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
         )
+
+    @handler(
+        "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
+    )
+    async def _policy_0_notes(self: Notes, caller: Value, _row_key: Value, _own_row: Note) -> bool:
+        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:18"""
+        return await self.app.Orgs._tenant_has_member(caller, _own_row["org"])
 
     def soma_straight_list_notes(
         self: Notes, soma_rows: std.Snapshot, org: Value, q: Value = "", page: Value = 1
@@ -301,14 +326,15 @@ class _NotesBase(Cell):
             raise ops.rejected(404, "There is no such note.")
         return the_value
 
-    def soma_straight__policy_1_notes(
-        self: Notes, soma_rows: std.Snapshot, caller: Value, _row_key: Value, note: Value
+    def soma_straight__policy_0_notes(
+        self: Notes, soma_rows: std.Snapshot, caller: Value, _row_key: Value, _own_row: Value
     ) -> Value:
-        return self.app.Orgs.soma_straight_is_member(
-            soma_rows, note["org"], ops.entry(caller, "user")
-        )
+        return self.app.Orgs.soma_straight__tenant_has_member(soma_rows, caller, _own_row["org"])
 
     def soma_keys_1_8(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+        soma_keys.row(self.notes, _row_key)
+
+    def soma_keys_1_10(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.notes, _row_key)
 
     def soma_keys_show_note(
@@ -334,13 +360,13 @@ class _NotesBase(Cell):
         _row_key: Value = None,
         note: Value = None,
     ) -> None:
-        soma_keys.call(self.app.Orgs.soma_keys_is_member, note["org"], ops.entry(caller, "user"))
+        soma_keys.call(self.app.Orgs.soma_keys_is_admin, note["org"], ops.entry(caller, "user"))
 
-    def soma_keys__policy_2_notes(
+    def soma_keys__policy_0_notes(
         self: Notes,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
         _row_key: Value = None,
-        note: Value = None,
+        _own_row: Value = None,
     ) -> None:
-        soma_keys.call(self.app.Orgs.soma_keys_is_admin, note["org"], ops.entry(caller, "user"))
+        soma_keys.call(self.app.Orgs.soma_keys__tenant_has_member, caller, _own_row["org"])

@@ -42,22 +42,22 @@ class _OrgsBase(Cell):
     soma_migrations = ()
     soma_policies = (
         PolicySpec(
-            "members see their organisation",
+            "only members use orgs",
             "orgs",
-            ("read",),
-            method="_policy_1_orgs",
+            ("read", "insert", "update", "delete"),
+            method="_policy_0_orgs",
             keyed=True,
-            condition="is_member(id, caller.user)",
+            condition="members[(org, caller.user)]?.role",
             fields=(),
             of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("d9c7463c4d3d",)),
+            clauses=(("user",), ("a0b35af21a3d",)),
         ),
         PolicySpec(
-            "admins change it",
+            "admins change an organisation",
             "orgs",
             ("insert", "update", "delete"),
-            method="_policy_2_orgs",
+            method="_policy_1_orgs",
             uses=("id",),
             condition="is_admin(o.id, caller.user)",
             fields=("id",),
@@ -69,7 +69,7 @@ class _OrgsBase(Cell):
             "members see each other",
             "members",
             ("read",),
-            method="_policy_3_members",
+            method="_policy_2_members",
             keyed=True,
             uses=(),
             key_parts=1,
@@ -83,7 +83,7 @@ class _OrgsBase(Cell):
             "joining takes an invitation",
             "members",
             ("insert",),
-            method="_policy_4_members",
+            method="_policy_3_members",
             uses=("email", "org", "role"),
             condition="m.email == caller.user && invitations[(m.org, m.email)]?.role == m.role",
             fields=("email", "org", "role"),
@@ -95,7 +95,7 @@ class _OrgsBase(Cell):
             "admins assign roles",
             "members",
             ("update",),
-            method="_policy_5_members",
+            method="_policy_4_members",
             uses=("org",),
             condition="is_admin(m.org, caller.user)",
             fields=("org",),
@@ -107,7 +107,7 @@ class _OrgsBase(Cell):
             "members leave or are removed",
             "members",
             ("delete",),
-            method="_policy_6_members",
+            method="_policy_5_members",
             uses=("email", "org"),
             condition="m.email == caller.user || is_admin(m.org, caller.user)",
             fields=("email", "org"),
@@ -119,7 +119,7 @@ class _OrgsBase(Cell):
             "admins invite",
             "invitations",
             ("insert", "update"),
-            method="_policy_7_invitations",
+            method="_policy_6_invitations",
             uses=("org",),
             condition="is_admin(i.org, caller.user)",
             fields=("org",),
@@ -131,7 +131,7 @@ class _OrgsBase(Cell):
             "either side ends an invitation",
             "invitations",
             ("read", "delete"),
-            method="_policy_8_invitations",
+            method="_policy_7_invitations",
             uses=("email", "org"),
             condition="i.email == caller.user || is_admin(i.org, caller.user)",
             fields=("email", "org"),
@@ -223,6 +223,37 @@ class _OrgsBase(Cell):
                 ),
             ),
             cascades=True,
+        ),
+        RuleSpec(
+            "fixed tenant",
+            "invitations.org",
+            "7d911d9ad7e4",
+            (
+                RulePart(
+                    "_rule_6",
+                    reads=(
+                        RuleRead("Orgs.invitations", uses=()),
+                        RuleRead("Orgs.invitations", uses=("", "org")),
+                        RuleRead("Orgs.invitations", uses=("", "org")),
+                    ),
+                    over="changes",
+                ),
+            ),
+        ),
+        RuleSpec(
+            "reference",
+            "members.org -> orgs within one tenant",
+            "d923357160e1",
+            (
+                RulePart(
+                    "_rule_7",
+                    reads=(
+                        RuleRead("Orgs.members", uses=()),
+                        RuleRead("Orgs.members", uses=("", "org")),
+                    ),
+                    over="keys",
+                ),
+            ),
         ),
     )
     soma_handler_facts = {
@@ -319,6 +350,15 @@ class _OrgsBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
+        "_tenant_role": {
+            "returns": "Role?",
+            "inferred": True,
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
         "_policy_1_orgs": {
             "requests": ("caller",),
             "memory_only": True,
@@ -326,7 +366,7 @@ class _OrgsBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
-        "_policy_2_orgs": {
+        "_policy_2_members": {
             "requests": ("caller",),
             "memory_only": True,
             "inner": True,
@@ -354,7 +394,7 @@ class _OrgsBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
-        "_policy_6_members": {
+        "_policy_6_invitations": {
             "requests": ("caller",),
             "memory_only": True,
             "inner": True,
@@ -368,7 +408,14 @@ class _OrgsBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
-        "_policy_8_invitations": {
+        "_tenant_has_member": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_policy_0_orgs": {
             "requests": ("caller",),
             "memory_only": True,
             "inner": True,
@@ -393,7 +440,7 @@ class _OrgsBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading(("|key(0):Int",), _condition)]),)
 
     def soma_query_my_orgs_members(self: Orgs, req: Value) -> Value:
-        """members.values |> filter(m => m.email == req.user) — orgs.cell:64"""
+        """members.values |> filter(m => m.email == req.user) — orgs.cell:71"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -412,7 +459,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_team_members(self: Orgs, org: Value) -> Value:
-        """members.values |> filter(m => m.org == org) — orgs.cell:70"""
+        """members.values |> filter(m => m.org == org) — orgs.cell:77"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -427,7 +474,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations(self: Orgs) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:23"""
+        """The read policies of invitations, as filters — orgs.cell:24"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_invitations_straight(soma_rows)
 
@@ -459,7 +506,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
-        """invitations.values |> filter(i => i.org == org) — orgs.cell:71"""
+        """invitations.values |> filter(i => i.org == org) — orgs.cell:78"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -478,7 +525,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_my_invitations(self: Orgs, req: Value) -> Value:
-        """invitations.values |> filter(i => i.email == req.user) — orgs.cell:101"""
+        """invitations.values |> filter(i => i.email == req.user) — orgs.cell:108"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -519,7 +566,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:23"""
+        """The read policies of invitations, as filters — orgs.cell:24"""
         return (
             std.PolicyFilter(
                 lambda caller: std.Junction(
@@ -580,7 +627,7 @@ class _OrgsBase(Cell):
             return o is None or await self.is_admin(id_, o["owner"])
 
         return await std.all_async(
-            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_32])
+            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_35])
         )
 
     async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
@@ -599,32 +646,58 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
 
-    @handler("_policy_1_orgs", "caller: Request", "id: Int", "o: Org", returns="Bool")
-    async def _policy_1_orgs(self: Orgs, caller: Value, id_: int, o: Org) -> bool:
-        """on _policy_1_orgs(caller: Request, id: Int, o: Org) — orgs.cell:29"""
-        return await self.is_member(id_, ops.entry(caller, "user"))
+    async def _rule_6(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
+        _value: Value = _soma_rows
 
-    @handler("_policy_2_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
-    async def _policy_2_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
-        """on _policy_2_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:31"""
+        async def _step(_row_key: Value) -> Value:
+            _old_row: Value = _soma_old
+            _own_row = await self.invitations.get(_row_key)
+            return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
+
+        return await std.all_async(
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_38])
+        )
+
+    async def _rule_7(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(_own_key: Value) -> Value:
+            _own_row = await self.members.get(_own_key)
+            return _own_row is None or _own_row["org"] == ops.index(_own_key, 0)
+
+        return await std.all_async(_value, Lambda("_own_key", _step, batched=True))
+
+    @handler("_tenant_role", "caller: Request", "org: Int")
+    async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
+        """on _tenant_role(caller: Request, org: Int) — orgs.cell:33"""
+        _subject: Value = await self.members.get([org, ops.entry(caller, "user")])
+        if _subject is None:
+            return None
+        else:
+            the_value = _subject
+            return the_value["role"]
+
+    @handler("_policy_1_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
+    async def _policy_1_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
+        """on _policy_1_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:38"""
         return await self.is_admin(o["id"], ops.entry(caller, "user"))
 
     @handler(
-        "_policy_3_members",
+        "_policy_2_members",
         "caller: Request",
         "key: (Int, String)",
         "m: Membership",
         returns="Bool",
     )
-    async def _policy_3_members(self: Orgs, caller: Value, key: list[Value], m: Membership) -> bool:
-        """on _policy_3_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:32"""
+    async def _policy_2_members(self: Orgs, caller: Value, key: list[Value], m: Membership) -> bool:
+        """on _policy_2_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:39"""
         return await self.is_member(ops.index(key, 0), ops.entry(caller, "user"))
 
     @handler(
-        "_policy_4_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+        "_policy_3_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
-    async def _policy_4_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:34"""
+    async def _policy_3_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_3_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:41"""
         _holds = m["email"] == ops.entry(caller, "user")
         if _holds:
             _value: Value
@@ -638,21 +711,30 @@ class _OrgsBase(Cell):
         return ops.typed(_holds)
 
     @handler(
-        "_policy_5_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+        "_policy_4_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
-    async def _policy_5_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:38"""
+    async def _policy_4_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:45"""
         return await self.is_admin(m["org"], ops.entry(caller, "user"))
 
     @handler(
-        "_policy_6_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
+        "_policy_5_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
-    async def _policy_6_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_6_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:39"""
+    async def _policy_5_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
+        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:46"""
         return ops.typed(
             m["email"] == ops.entry(caller, "user")
             or await self.is_admin(m["org"], ops.entry(caller, "user"))
         )
+
+    @handler(
+        "_policy_6_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
+    )
+    async def _policy_6_invitations(
+        self: Orgs, caller: Value, _row_key: Value, i: Invitation
+    ) -> bool:
+        """on _policy_6_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:48"""
+        return await self.is_admin(i["org"], ops.entry(caller, "user"))
 
     @handler(
         "_policy_7_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
@@ -660,20 +742,32 @@ class _OrgsBase(Cell):
     async def _policy_7_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:41"""
-        return await self.is_admin(i["org"], ops.entry(caller, "user"))
-
-    @handler(
-        "_policy_8_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
-    )
-    async def _policy_8_invitations(
-        self: Orgs, caller: Value, _row_key: Value, i: Invitation
-    ) -> bool:
-        """on _policy_8_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:42"""
+        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:49"""
         return ops.typed(
             i["email"] == ops.entry(caller, "user")
             or await self.is_admin(i["org"], ops.entry(caller, "user"))
         )
+
+    @handler("_tenant_has_member", "caller: Request", "org: Int", returns="Bool")
+    async def _tenant_has_member(self: Orgs, caller: Value, org: int) -> bool:
+        """on _tenant_has_member(caller: Request, org: Int) — orgs.cell:33"""
+        _value: Value
+        _subject: Value = await self.members.get([org, ops.entry(caller, "user")])
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["role"]
+        _subject_2: Value = _value
+        if _subject_2 is None or _subject_2 is False:
+            return False
+        else:
+            return True
+
+    @handler("_policy_0_orgs", "caller: Request", "_own_key: Int", "_own_row: Org", returns="Bool")
+    async def _policy_0_orgs(self: Orgs, caller: Value, _own_key: int, _own_row: Org) -> bool:
+        """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell:33"""
+        return await self._tenant_has_member(caller, _own_key)
 
     def soma_straight_is_member(
         self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
@@ -721,25 +815,44 @@ class _OrgsBase(Cell):
             raise ops.rejected(404, "There is no such organisation.")
         return the_value
 
-    def soma_straight__policy_1_orgs(
-        self: Orgs, soma_rows: std.Snapshot, caller: Value, id_: Value, o: Value
-    ) -> Value:
-        return self.soma_straight_is_member(soma_rows, id_, ops.entry(caller, "user"))
-
-    def soma_straight__policy_3_members(
+    def soma_straight__policy_2_members(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, key: Value, m: Value
     ) -> Value:
         return self.soma_straight_is_member(soma_rows, ops.index(key, 0), ops.entry(caller, "user"))
 
-    def soma_straight__policy_8_invitations(
+    def soma_straight__policy_7_invitations(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, _row_key: Value, i: Value
     ) -> Value:
         return i["email"] == ops.entry(caller, "user") or self.soma_straight_is_admin(
             soma_rows, i["org"], ops.entry(caller, "user")
         )
 
-    def soma_keys_1_32(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
+    def soma_straight__tenant_has_member(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, org: Value
+    ) -> Value:
+        _value: Value
+        _subject: Value = soma_rows[self.members].get([org, ops.entry(caller, "user")])
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["role"]
+        _subject_2: Value = _value
+        if _subject_2 is None or _subject_2 is False:
+            return False
+        else:
+            return True
+
+    def soma_straight__policy_0_orgs(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, _own_key: Value, _own_row: Value
+    ) -> Value:
+        return self.soma_straight__tenant_has_member(soma_rows, caller, _own_key)
+
+    def soma_keys_1_35(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
         soma_keys.row(self.orgs, id_)
+
+    def soma_keys_1_38(self: Orgs, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+        soma_keys.row(self.invitations, _row_key)
 
     def soma_keys_is_member(
         self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
@@ -807,16 +920,12 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.row(self.orgs, id_)
 
-    def soma_keys__policy_1_orgs(
-        self: Orgs,
-        soma_keys: read_ahead.KeyCollector,
-        caller: Value = None,
-        id_: Value = None,
-        o: Value = None,
+    def soma_keys__tenant_role(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, caller: Value = None, org: Value = None
     ) -> None:
-        soma_keys.call(self.soma_keys_is_member, id_, ops.entry(caller, "user"))
+        soma_keys.row(self.members, [org, ops.entry(caller, "user")])
 
-    def soma_keys__policy_2_orgs(
+    def soma_keys__policy_1_orgs(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
@@ -825,7 +934,7 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_is_admin, o["id"], ops.entry(caller, "user"))
 
-    def soma_keys__policy_3_members(
+    def soma_keys__policy_2_members(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
@@ -834,7 +943,7 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_is_member, ops.index(key, 0), ops.entry(caller, "user"))
 
-    def soma_keys__policy_4_members(
+    def soma_keys__policy_3_members(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
@@ -842,6 +951,15 @@ class _OrgsBase(Cell):
         m: Value = None,
     ) -> None:
         soma_keys.row(self.invitations, [m["org"], m["email"]])
+
+    def soma_keys__policy_4_members(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        m: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, m["org"], ops.entry(caller, "user"))
 
     def soma_keys__policy_5_members(
         self: Orgs,
@@ -852,14 +970,14 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_is_admin, m["org"], ops.entry(caller, "user"))
 
-    def soma_keys__policy_6_members(
+    def soma_keys__policy_6_invitations(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
         _row_key: Value = None,
-        m: Value = None,
+        i: Value = None,
     ) -> None:
-        soma_keys.call(self.soma_keys_is_admin, m["org"], ops.entry(caller, "user"))
+        soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
 
     def soma_keys__policy_7_invitations(
         self: Orgs,
@@ -870,11 +988,16 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
 
-    def soma_keys__policy_8_invitations(
+    def soma_keys__tenant_has_member(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, caller: Value = None, org: Value = None
+    ) -> None:
+        soma_keys.row(self.members, [org, ops.entry(caller, "user")])
+
+    def soma_keys__policy_0_orgs(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
         caller: Value = None,
-        _row_key: Value = None,
-        i: Value = None,
+        _own_key: Value = None,
+        _own_row: Value = None,
     ) -> None:
-        soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
+        soma_keys.call(self.soma_keys__tenant_has_member, caller, _own_key)

@@ -12,12 +12,12 @@ class Orgs(_OrgsBase):
 
     @handler("is_member", "org: Int", "user: String", returns="Bool")
     async def is_member(self, org: int, user: str) -> bool:
-        """on is_member(org: Int, user: String) — orgs.cell:26"""
+        """on is_member(org: Int, user: String) — orgs.cell:35"""
         return ops.typed(await self.members.has([org, user]))
 
     @handler("is_admin", "org: Int", "user: String", returns="Bool")
     async def is_admin(self, org: int, user: str) -> bool:
-        """on is_admin(org: Int, user: String) — orgs.cell:27"""
+        """on is_admin(org: Int, user: String) — orgs.cell:36"""
         _value: Value
         _subject: Value = await self.members.get([org, user])
         if _subject is None:
@@ -38,7 +38,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def create_org(self, req: Value, name: str) -> Org:
-        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell:53"""
+        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell:60"""
         if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
             raise ops.rejected(401, "This account no longer exists.")
         org: Value = {
@@ -63,7 +63,7 @@ class Orgs(_OrgsBase):
 
     @handler("my_orgs", "req: Request", http_route="GET /api/orgs", returns="List<Org>", user=True)
     async def my_orgs(self, req: Value) -> list[Org]:
-        """on my_orgs(req: Request) — orgs.cell:63"""
+        """on my_orgs(req: Request) — orgs.cell:70"""
         _value: Value = await self.soma_query_my_orgs_members(req).run_async()
 
         async def _step(m: Value) -> Value:
@@ -73,7 +73,7 @@ class Orgs(_OrgsBase):
 
     @handler("team", "org: Int", http_route="GET /api/orgs/{org}", returns="Team", user=True)
     async def team(self, org: int) -> Team:
-        """on team(org: Int) — orgs.cell:67"""
+        """on team(org: Int) — orgs.cell:74"""
         return ops.typed(
             self.app.codecs.returned(
                 std.with_(
@@ -98,7 +98,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def set_role(self, org: int, email: str, role: Role) -> Value:
-        """on set_role(org: Int, email: String, role: Role) — orgs.cell:75"""
+        """on set_role(org: Int, email: String, role: Role) — orgs.cell:82"""
         if email == (await self.visible_org(org))["owner"]:
             raise ops.rejected(409, "The owner stays an admin.")
         member = await self.members.get([org, email])
@@ -119,7 +119,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def remove_member(self, org: int, email: str) -> Value:
-        """on remove_member(org: Int, email: String) — orgs.cell:83"""
+        """on remove_member(org: Int, email: String) — orgs.cell:90"""
         if email == (await self.visible_org(org))["owner"]:
             raise ops.rejected(409, "The owner stays a member.")
         if not await self.members.delete([org, email]):
@@ -140,7 +140,7 @@ class Orgs(_OrgsBase):
     async def invite(
         self, req: Value, org: int, email: str, role: Role = Variant("Role", "Member")
     ) -> Value:
-        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell:89"""
+        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell:96"""
         org_name = (await self.visible_org(org))["name"]
         guest: str = std.lowercase(email)
         if await self.is_member(org, guest):
@@ -175,7 +175,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def my_invitations(self, req: Value) -> list[Invitation]:
-        """on my_invitations(req: Request) — orgs.cell:100"""
+        """on my_invitations(req: Request) — orgs.cell:107"""
         return ops.typed(await self.soma_query_my_invitations(req).run_async())
 
     @handler(
@@ -187,7 +187,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def accept(self, req: Value, org: int) -> Value:
-        """on accept(req: Request, org: Int) — orgs.cell:104"""
+        """on accept(req: Request, org: Int) — orgs.cell:111"""
         if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
             raise ops.rejected(401, "This account no longer exists.")
         invitation = await self.invitations.get([org, ops.entry(req, "user")])
@@ -214,14 +214,14 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def end_invitation(self, org: int, email: str) -> Value:
-        """on end_invitation(org: Int, email: String) — orgs.cell:112"""
+        """on end_invitation(org: Int, email: String) — orgs.cell:119"""
         if not await self.invitations.delete([org, std.lowercase(email)]):
             raise ops.rejected(404, "There is no such invitation.")
         return None
 
     @handler("visible_org", "id: Int", returns="Org")
     async def visible_org(self, id_: int) -> Org:
-        """on visible_org(id: Int) — orgs.cell:118"""
+        """on visible_org(id: Int) — orgs.cell:125"""
         _subject: Value = await self.orgs.get(id_)
         the_value = _subject
         if the_value is None:

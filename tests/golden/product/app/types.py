@@ -86,7 +86,7 @@ class Account(TypedDict):
 
 
 class PatchOfDraft(TypedDict):
-    """cell type PatchOfDraft — main.cell:59"""
+    """cell type PatchOfDraft — main.cell:58"""
 
     title: NotRequired[str]
     body: NotRequired[str]
