@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.validation.mismatch import TypeMismatch
 
+from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.access.absence_checks import AbsenceCheck
@@ -80,11 +81,13 @@ class PolicyCounterexample(NamedTuple):
 class AccessResults(NamedTuple):
     """One counterexample per kind of fault, policy and handler, worst and shortest first.
 
-    `idle` are the handlers that may write, but never have.
+    `idle` are the handlers that may write, but never have. `unreached` are the protected slots
+    that a gap exposes, but of which the search has never stored a row.
     """
 
     examples: list[PolicyCounterexample]
     idle: list[str]
+    unreached: Sequence[n.Slot] = ()
 
 
 def find_faults(

@@ -162,7 +162,7 @@ def _with_policies(
     on_verdict: Listener | None,
 ) -> VerifyReport:
     """Add the verdicts on policies."""
-    results, warnings, notes = verdicts
+    results, warnings, notes, _ = verdicts
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
     for finding, proof in results:
         remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))

@@ -280,7 +280,7 @@ class SummaryRenderer:
 
     def properties(self, properties: Sequence[SummaryEntry], detail: Detail) -> Iterator[str]:
         passed = [entry for entry in properties if entry.mark == "pass"]
-        passed.sort(key=lambda entry: (entry.verdict == "proved", entry.scope != "if clients call"))
+        passed.sort(key=_rank_of_pass)
         hidden = {id(entry) for entry in passed[detail.passes :]}
         for entry in properties:
             if id(entry) not in hidden:
@@ -390,6 +390,11 @@ class SummaryRenderer:
 
     def paint(self, text: str, code: str) -> str:
         return f"\x1b[{code}m{text}\x1b[0m" if self.colour else text
+
+
+def _rank_of_pass(entry: SummaryEntry) -> tuple[bool, bool, bool]:
+    """Return a sort key that puts the passes with a condition or an exception first."""
+    return entry.scope != "if clients call", not entry.extent, entry.verdict == "proved"
 
 
 def _verdict_counts(properties: Sequence[SummaryEntry]) -> str:

@@ -18,6 +18,7 @@ from typing import Final, Literal, NamedTuple
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.errors import FINAL, INTERNAL
 
+from ...frontend import nodes as n
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program
 from ...resolve.access.absence_checks import AbsenceCheck
@@ -31,11 +32,13 @@ from .access_model import AccessModel, AccessStep, Call
 from .program_state import scalars_in
 from .trace_step import with_names
 
-FaultKind = Literal["hidden row", "scoped query", "self-grant", "leak"]
+FaultKind = Literal["hidden row", "scoped query", "self-grant", "leak", "foreign write"]
+RowOperation = Literal["read", "insert", "update", "delete"]
 HIDDEN_ROW: Final = "hidden row"
 SCOPED_QUERY: Final = "scoped query"
 SELF_GRANT: Final = "self-grant"
 LEAK: Final = "leak"
+FOREIGN_WRITE: Final = "foreign write"
 SECRET_TEXT = "secret"
 SECRET_NUMBERS = (7919, 487, 83)
 """The values that the search stores in protected rows, to recognize them elsewhere."""
@@ -44,13 +47,24 @@ _SECRET = re.compile(rf"(?i){SECRET_TEXT}\d+|\b(?:{'|'.join(map(str, SECRET_NUMB
 _CREDENTIAL = re.compile(r"(?i)token|secret|signature|api_?key|(?:^|invite_|access_)code$")
 
 
+class Access(NamedTuple):
+    """An operation on a protected slot."""
+
+    slot: n.Slot
+    operation: RowOperation
+
+
 class Fault(NamedTuple):
-    """What a call does despite `policy`. Unless it `is_violation`, it may be intended."""
+    """What a call does despite `policy`. Unless it `is_violation`, it may be intended.
+
+    `access` is what the caller has done although the policies deny it, if anything.
+    """
 
     kind: FaultKind
     policy: RowPolicy
     sentence: str
     is_violation: bool = False
+    access: Access | None = None
 
 
 class FaultDetector:
@@ -216,7 +230,7 @@ class FaultDetector:
                     f"`{step.call.handler}` shows {_who(step.call)} data from a hidden row of"
                     f" `{policy.slot.name}`, through {channel}"
                 )
-                yield Fault(LEAK, policy, sentence)
+                yield Fault(LEAK, policy, sentence, access=Access(policy.slot, "read"))
 
     def _is_quoted(self, step: AccessStep, row: int) -> bool:
         """Return whether a response contains a whole record, and would not without its row."""

@@ -9,16 +9,18 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.declarations.policies import READ
-from ...frontend.program import Program
+from ...frontend.declarations.policies import READ, WRITES
+from ...frontend.program import Program, per_program
 from ..annotations.access_control import ROLE, SIGNED, names_of
 from ..code.bodies import Body
-from ..code.effects import effects_of
+from ..code.effects import Operation, effects_of
 from ..code.jobs import job_targets
 from ..code.name_resolution import FoundSlot
 from .defeated_checks import admits_any_user
 from .policies import RowPolicy, bypasses, policies_of, restricting
 from .rights import client_handlers
+
+_WRITES_BY_METHOD = {"set": ("insert", "update"), "append": ("insert",), "delete": ("delete",)}
 
 
 class Grant(NamedTuple):
@@ -32,6 +34,19 @@ class Grant(NamedTuple):
     policy: RowPolicy
     is_unprotected: bool
     is_unconditional: bool
+
+
+class Exposure(NamedTuple):
+    """A client's `entry` that performs `operations` on a protected `slot` under a `bypass`.
+
+    Unless it `is_immediate`, only its jobs do.
+    """
+
+    entry: Body
+    bypass: Body
+    slot: FoundSlot
+    operations: frozenset[str]
+    is_immediate: bool
 
 
 class PolicyGaps(NamedTuple):
@@ -78,6 +93,46 @@ def policy_gaps(program: Program) -> PolicyGaps:
                 x for x in written if not (restricting(program, x[1]) or x in gaps.copies)
             )
     return gaps
+
+
+@per_program
+def exposures_of(program: Program) -> list[Exposure]:
+    """Return each use of a protected slot that a client can reach under `[bypass_policies]`."""
+    graph = effects_of(program).graph
+    jobs = job_targets(program)
+
+    def successors(body: Body) -> list[Body]:
+        return graph.callees(body) + jobs[id(body.root)]
+
+    exposures = []
+    for entry in client_handlers(program):
+        called = {id(body.root) for body in graph.reachable([entry])}
+        for bypass in filter(bypasses, graph.reachable([entry], successors)):
+            for use in effects_of(program).in_bodies(graph.reachable([bypass], successors)):
+                if use.slot and restricting(program, use.slot[1], writes=True):
+                    is_immediate = {id(bypass.root), id(use.body.root)} <= called
+                    operations = _operations_of(use)
+                    exposures.append(Exposure(entry, bypass, use.slot, operations, is_immediate))
+    return exposures
+
+
+def _operations_of(use: Operation) -> frozenset[str]:
+    """Return the operations of policies that one use of a slot may perform."""
+    if not use.effects & Effect.WRITE_SLOT:
+        return frozenset([READ])
+    return frozenset(_WRITES_BY_METHOD.get(use.name, WRITES))
+
+
+def bypassing_routes(program: Program, policy: RowPolicy) -> list[str]:
+    """Return the routes that, by the call graph, may do under a bypass what a policy restricts."""
+    if policy.is_open:
+        return []
+    names = (
+        f"{exposure.entry.cell.name}.{exposure.entry.name}"
+        for exposure in exposures_of(program)
+        if exposure.slot[1] is policy.slot and exposure.operations.intersection(policy.operations)
+    )
+    return list(dict.fromkeys(names))
 
 
 def _grants(program: Program, entry: Body, exempt: list[Body], is_direct: bool) -> Iterator[Grant]:

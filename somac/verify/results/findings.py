@@ -18,7 +18,7 @@ TESTED: Final = "tested"
 VIOLATED: Final = "violated"
 INCONCLUSIVE: Final = "inconclusive"
 ENFORCED: Final = "enforced"
-"""Replaces "tested" and "inconclusive" for a rule that holds because violations are rejected."""
+"""The verdict on a policy, and on an unproved rule that holds because violations are rejected."""
 SHORT_SEARCHES = "searches for counterexamples were short; `--thorough` runs the long ones"
 TIMED_OUT = "a limit on CPU time cut the search short, so it may have missed violations"
 """A report with this advice depends on the machine, and is not cached."""
@@ -39,6 +39,9 @@ class Finding(Frozen):
     A property has a `verdict`, and `remarks` with a label each, such as a "hint". Its status is
     "fail" if it is violated or lacks a required proof. A data property also has its `kind`, such as
     "rule", and the place where it is `declared`.
+
+    A policy is never proved itself. It has the statement about its slot that is `proved`, if any,
+    and the routes that it is `bypassed_by`.
     """
 
     status: Status
@@ -58,6 +61,8 @@ class Finding(Frozen):
     scope: Scope = ""  # what qualifies the verdict
     call_outcome: str = ""  # how a failing call ends; the summary shows one call for each
     consistency: str | None = None  # the weakest level of the replicated cells that it reads
+    proved: str = ""
+    bypassed_by: tuple[str, ...] = ()
 
     @property
     def fails_strict(self) -> bool:

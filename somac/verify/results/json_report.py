@@ -164,15 +164,23 @@ def _finding(found: Finding) -> Data:
         **({"demand": found.prop, "verdict": found.verdict} if found.prop else {}),
         **_nonempty(calls=list(found.calls), steps=list(found.steps)),
         **dict(found.remarks),
+        **_policy_fields(found),
         **_location(found.location),
     }
 
 
+def _policy_fields(finding: Finding) -> Data:
+    fields = _nonempty(bypassed_by=list(finding.bypassed_by))
+    if finding.proved:
+        fields["proved"] = finding.proved
+    return fields
+
+
 def _certified(found: Finding) -> Data:
-    remarks = {
-        key: text for key, text in found.remarks if found.verdict == PROVED or key == "proof"
-    }
+    has_proof = found.verdict == PROVED or (found.proved and found.status == "pass")
+    remarks = {key: text for key, text in found.remarks if has_proof or key == "proof"}
     data = {"demand": found.prop, "passed": found.status != "fail", "verdict": found.verdict}
+    data |= _policy_fields(found)
     remarks |= {"facts": found.facts} if found.facts else {}
     return {**data, **remarks, **_location(found.declared or found.location, short=True)}
 

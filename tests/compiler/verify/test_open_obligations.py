@@ -1,4 +1,4 @@
-"""A policy is not proved while a hidden row may decide a check, even if no calls show it."""
+"""Nothing is proved while a hidden row may decide a check, even if no calls show it."""
 
 import pytest
 
@@ -67,7 +67,7 @@ def warned_lines(verdicts):
 def test_an_open_query_gets_a_warning_without_calls(no_search, body):
     verdicts = verdicts_of(office(body))
     [(finding, proof)] = verdicts.results
-    assert (finding.verdict, set(warned_lines(verdicts))) == ("enforced", {FIRST_LINE})
+    assert (finding.proved, set(warned_lines(verdicts))) == ("", {FIRST_LINE})
     assert "[per_user]" in dict(finding.remarks)["fix"]
     assert proof.proved  # so `[proved]` accepts it
     assert not finding.fails_strict
@@ -97,7 +97,8 @@ def test_each_open_query_has_its_own_warning(no_search):
 )
 def test_an_accepted_or_closed_query_is_proved(source):
     verdicts = verdicts_of(source)
-    assert (verdicts.results[0][0].verdict, verdicts.warnings) == ("proved", [])
+    assert verdicts.results[0][0].proved
+    assert warned_lines(verdicts) == []
 
 
 def test_the_guard_of_an_action_on_each_item_is_no_open_query(no_search):
@@ -112,7 +113,7 @@ def test_an_annotated_helper_accepts_only_its_own_check(no_search):
 
 def test_the_annotation_accepts_no_lookup_of_a_hidden_row(no_search):
     source = office(f'{QUOTA}\nrequire !bookings.has(desk) else 409 "taken"', ", per_user")
-    assert verdicts_of(source).results[0][0].verdict == "enforced"
+    assert verdicts_of(source).results[0][0].proved == ""
 
 
 def test_an_annotation_that_accepts_nothing_is_reported():
@@ -158,7 +159,7 @@ def shop(body, more=""):
 )
 def test_an_argument_that_hidden_rows_change_has_no_proof(no_search, body):
     [(finding, _)] = verdicts_of(shop(body)).results
-    assert finding.verdict == "enforced"
+    assert finding.proved == ""
     assert f"app.cell:{ORDER_LINE}" in dict(finding.remarks)["hint"]
 
 
@@ -192,7 +193,7 @@ def test_an_argument_that_hidden_rows_change_has_no_proof(no_search, body):
     ids=["run", "variable", "step", "event", "result"],
 )
 def test_a_value_is_followed_into_other_code(no_search, body, more):
-    assert verdicts_of(shop(body, more)).results[0][0].verdict == "enforced"
+    assert verdicts_of(shop(body, more)).results[0][0].proved == ""
 
 
 @pytest.mark.parametrize(
@@ -208,4 +209,4 @@ def test_a_value_is_followed_into_other_code(no_search, body, more):
     ],
 )
 def test_the_fields_of_a_row_that_the_call_needs_may_be_passed(no_search, body):
-    assert verdicts_of(shop(body)).results[0][0].verdict == "proved"
+    assert verdicts_of(shop(body)).results[0][0].proved

@@ -41,7 +41,7 @@ def test_following_the_report_ends_proved_and_bounded(verified):
 
     code, report = verified(source, strict=True)
     assert code == 0, report
-    assert "✓ 3 proved; 0 warnings" in report
+    assert "✓ 1 proved, 2 enforced; 0 warnings" in report
     assert "all 4 handlers are bounded" in report
 
 

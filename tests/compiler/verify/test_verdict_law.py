@@ -101,7 +101,7 @@ REVERTED_FOR_HIDDEN_ROWS = {
         "the policy is proved",
     ),
     "query behind an import": (
-        [(policy_verdicts, "_query_warnings", returning([]))],
+        [(policy_verdicts, "_proved_statement", returning("no check is switched off"))],
         "b.n == 0",
         "the policy is proved",
     ),

@@ -286,7 +286,10 @@ class Trial:
 
     async def _check_policy(self):
         """A banned user must get no more than if the policy hid nothing."""
-        verdict, gains = self._policy.verdict, []
+        verdict = self._policy.verdict
+        if self._policy.proved and verdict != "violated":
+            verdict = "proved"
+        gains = []
         self.counts[f"policies {verdict}"] += 1
         for spec in (self._spec, _compiled(_program(self.sample.text(hides_rows=False)))):
             await (nodes := Deployment()).start(spec)

@@ -25,7 +25,7 @@ def loaded(path: Path) -> tuple[Program, Manifest]:
 
 def findings(path: Path, budget: SearchBudget = BUDGET) -> list[str]:
     """Return the sentences of all that does not pass, and check that no proof is contradicted."""
-    results, warnings, _ = policy_verdicts(*loaded(path), budget)
+    results, warnings, *_ = policy_verdicts(*loaded(path), budget)
     violated = (proof for x, proof in results if x.status == "fail" and "is hidden" in x.sentence)
     assert not any(proof.proved for proof in violated)
     reported = (*(found for found, _ in results), *warnings)

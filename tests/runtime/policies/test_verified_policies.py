@@ -16,7 +16,7 @@ import pytest
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.explore import SearchBudget, explore
-from somac.explore.access_search import find_faults
+from somac.explore.access_search import AccessResults, find_faults
 from somac.prove import prove
 from somac.prove.goals.prover import Prover
 from somac.reports.policy_verdicts import policy_verdicts
@@ -200,26 +200,28 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     program, manifest = loaded(write(tmp_path, {"it": body}, act))
     assert "W129" in [x.code for x in check(program, manifest)]
     monkeypatch.setattr("somac.reports.policy_verdicts.absence_checks", lambda _: [])
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    monkeypatch.setattr(
+        "somac.reports.policy_verdicts.find_faults", lambda *_: AccessResults([], [])
+    )
     results = policy_verdicts(program, manifest).results
-    assert [finding.verdict for finding, _ in results] == ["enforced", "proved", "proved"]
+    assert [bool(finding.proved) for finding, _ in results] == [False, True, True]
 
 
 @pytest.mark.parametrize(
-    ("rejection", "verdict"),
+    ("rejection", "is_proved"),
     [
-        ('response(403, "banned")', "enforced"),
-        ('redirect("/banned")', "enforced"),
-        ('{ error: "banned" }', "enforced"),
-        ("{ items: [] }", "enforced"),
-        ("{ items: items, is_noted: true }", "proved"),
+        ('response(403, "banned")', False),
+        ('redirect("/banned")', False),
+        ('{ error: "banned" }', False),
+        ("{ items: [] }", False),
+        ("{ items: items, is_noted: true }", True),
     ],
 )
-def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, verdict):
+def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, is_proved):
     body = f"let items = totals.values |> take(5)\n if notes.has(id) {{ return {rejection} }}"
     program, manifest = loaded(write(tmp_path, {"it": body + "\n return { items: items }"}))
     finding, _ = policy_verdicts(program, manifest, SearchBudget(0.01)).results[0]
-    assert finding.verdict.replace("violated", "enforced") == verdict
+    assert bool(finding.proved) == is_proved
 
 
 def test_a_job_argument_that_counts_rows_has_no_proof_but_is_no_violation(tmp_path: Path) -> None:
@@ -232,6 +234,7 @@ def test_a_fallback_has_no_proof_but_fails_nothing(verify):
     required = 'policy "required" [read, proved] for note in notes { note.owner == caller.user }'
     code, report = verify("notes[id]?.id ?? totals[name]", required)
     assert (code, verdicts(report)['policy "required"']) == (0, "enforced")
+    assert "rows of `notes` switch off no check" not in str(report)
 
 
 def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -> None:
@@ -250,7 +253,9 @@ def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch
         return original(prover, properties, effort, allowances, others=others)
 
     monkeypatch.setattr(Prover, "prove", recording)
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    monkeypatch.setattr(
+        "somac.reports.policy_verdicts.find_faults", lambda *_: AccessResults([], [])
+    )
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
     policy_verdicts(*loaded(path))
@@ -391,12 +396,12 @@ def test_an_authenticator_is_listed_apart_from_the_declared_bypasses(verify):
 def test_the_reported_calls_replay_and_the_limits_are_stated(verify, capsys):
     code, report = verify('totals.set("n", 1)\n' + DEFEATED["absent"], RULE)
     assert code == 1
-    assert list(verdicts(report).values()) == ["violated", "proved", "proved", "proved"]
+    assert list(verdicts(report).values()) == ["violated", "enforced", "enforced", "proved"]
     assert [invoke(shlex.split(one)[1:]) for one in report["rules"][0]["calls"]] == [0, 0]
     assert invoke(["run", "main.cell", "try_it", "1", "x"]) == 1  # The system sees the row.
     assert "taken" in capsys.readouterr().err
     assert any("`[bypass_policies]`: Notes.exists (main.cell:" in one for one in report["notes"])
-    assert any("do not cover" in one for one in report["notes"])
+    assert any("not verified" in one for one in report["notes"])
 
 
 def test_the_counterexample_of_a_rule_replays_with_its_user_and_roles(verify):
