@@ -45,7 +45,7 @@ class Pipeline(NamedTuple):
     policies: tuple[PolicyFilter, ...] = ()
 
     def then(self, instance: Instance, stage: Stage) -> Iterator[Pipeline]:
-        if stage.method == TEXT_SEARCH:  # a query without words changes nothing
+        if stage.method == TEXT_SEARCH:  # a blank query changes nothing
             yield self
         for added in stage.steps:
             steps = self.steps

@@ -414,7 +414,7 @@ class _Frame:
         return value
 
     def _searched(self, rows: Symbol, stage: Stage, args: tuple[Symbol, ...]) -> Symbol:
-        """Return a query with the stage of a `text_search`, unless its query has no words."""
+        """Return a query with the stage of a `text_search`, unless its query is blank."""
         build = self._build
         if not build.is_given(args[0]):
             raise Unplannable(f"the search in line {stage.node.span.line} is for a stored text")

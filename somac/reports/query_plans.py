@@ -7,7 +7,7 @@ from typing import Any
 
 from somart.core.model import query as q
 from somart.core.model.query_joins import PARTNER_STEPS
-from somart.core.model.query_plan import Index, Plan, intersected_column
+from somart.core.model.query_plan import Index, Plan, Route, intersected_column
 
 from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings
@@ -120,15 +120,38 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
 def _narrowing(case: Case, plan: Plan) -> Iterator[str]:
     """Describe how the store skips rows of the ranges."""
     route = plan.routes[plan.routes[0].races]
+    if route.searches:
+        yield f"intersecting the keys of the words, and {_search_form(case, plan, route)}"
+        return
     for access, clause in zip(route.accesses or (), plan.clauses, strict=False):
-        if access.searches:
-            yield "intersecting the ranges of the words, and ranks all rows that match"
-            break
         if intersected_column(access, clause) is not None:
             yield "intersecting the ranges of all values, from the shortest"
             break
     if not route.exact and any(stage.substrings for _, stage in case.pipeline.stages):
         yield "on PostgreSQL, the server skips the rows that lack the text"
+
+
+def _search_form(case: Case, plan: Plan, route: Route) -> str:
+    """Describe which rows a search loads once it has their keys."""
+    tester = ""
+    if not plan.tests_only_words(route):
+        tester = "a filter"
+    elif case.needs_rows:
+        tester = "a policy"
+    if plan.goal in ("count", "exists") and not tester:
+        return "counts them without loading a row"
+    if plan.goal == "exists":
+        return f"loads matches until {tester} has passed one"
+    if plan.goal == "count":
+        return f"loads each match once, for {tester}"
+    if plan.search_order is not None:
+        order = ", ".join(map(column_text, plan.leading_order))
+        if tester:
+            return f"loads matches by {order} until {tester} has passed the page"
+        return f"orders them by {order} to load only the page"
+    if plan.ignores_sorts:
+        return "loads each match once"
+    return "loads each match once, to rank or sort it"
 
 
 def _selection(case: Case, plan: Plan) -> str:
@@ -139,6 +162,8 @@ def _selection(case: Case, plan: Plan) -> str:
         return f"reads the distinct values of {column_text(plan.grouped)}{where}"
     if plan.fold is not None:
         return f"folds the index entries{selection_text(case, (plan.fold.access,))} in the store"
+    if route.searches:
+        return f"finds the keys{where}"
     if extent is Extent.COUNT:
         return f"counts the {noun}s{where} without reading them"
     if extent is Extent.ALL:

@@ -142,7 +142,7 @@ class ShardedReader(TableReader):
         if (remote := self._owners(table)) is None:
             return super()._range(table, wanted, values)
         if wanted != ALL:
-            after, before, limit, descending, _ = wanted
+            after, before, limit, descending, *_ = wanted
             query = ShardQuery(None, descending, values, before)
             with suppress(IndexUnusable):
                 matches, _ = self._search(

@@ -228,7 +228,7 @@ class StagedRows:
             wanted = wanted._replace(after=page[-1][0])
 
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        if wanted.index not in self.layouts[table].indexes or wanted.form == "fold":
+        if wanted.index not in self.layouts[table].indexes or wanted.form in ("fold", "key_set"):
             raise IndexUnusable
         name = self._index_name(table, wanted.index)
         if self._run(f"select 1 from {name} where entry < ? limit 1", (FIRST,)).get:

@@ -732,6 +732,9 @@ QUERY_PLANS = 512
 SEARCH_CHARACTERS = 256
 """The length of what `text_search` looks for. Each word is tested on each row that may match."""
 
+SEARCH_RARE_ENTRIES = 256
+"""With fewer entries or keys than this, a store looks each one up instead of reading a range."""
+
 INTERSECTED_RANGES = 32
 """The items of a List whose ranges a store intersects. The query tests rows for any others."""
 

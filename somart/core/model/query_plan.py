@@ -7,7 +7,8 @@ The compiler calls it to derive indexes and cost verdicts, and puts its choices 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
+from itertools import takewhile
 from typing import Literal, NamedTuple
 
 from .query import (
@@ -21,6 +22,7 @@ from .query import (
     KEY,
     PREFIX,
     PRESENT,
+    RESIDUAL,
     TUPLE_KEY,
     UNEQUAL,
     Clauses,
@@ -94,7 +96,7 @@ class Access(NamedTuple):
     def merit(self) -> tuple[bool, int, bool]:
         """How well it narrows the rows down. More is better.
 
-        A search reads all rows of its range to rank them, so its words matter most.
+        Without the index of its words, a search must load and split each row, so they matter most.
         """
         return self.searches, len(set(self.equal)), bool(self.bounds)
 
@@ -124,6 +126,11 @@ class Route(NamedTuple):
     def repeats(self) -> bool:
         """Whether one of its ranges may have several entries of a row."""
         return any(access.repeats for access in self.accesses or ())
+
+    @property
+    def searches(self) -> bool:
+        """Whether the words of a `text_search` select all its ranges, so that keys come first."""
+        return bool(self.accesses) and all(access.searches for access in self.accesses or ())
 
 
 class Fold(NamedTuple):
@@ -159,6 +166,7 @@ class Plan:
 
     * `goal` is "count", "exists", "page" (only the first rows are needed), "fold" or "rows".
     * `order` are the columns of its sorts, or None if an index cannot have them. `tie` follows.
+    * `leading_order` are those of them that precede the first which an index cannot have.
     * `key_order` are trailing columns of an index that has the selected rows in the order of `tie`.
     * `routes` are tried in turn while indexes are unusable. The last one is a scan.
     * `groups` is a range whose distinct keys give the result without reading rows.
@@ -175,6 +183,7 @@ class Plan:
         self.layout, self.clauses = layout, clauses
         self.head = head_length(steps)
         self.tail = steps[self.head :]
+        self._steps = steps
         self.goal = _goal([step.name for step in self.tail])
         is_opaque = any(not op for clause in clauses for _, op in clause)
         self.any_order = (self.goal in ("count", "exists") and not is_opaque) or (
@@ -206,6 +215,7 @@ class Plan:
         distinct = list(dict.fromkeys(first[undirected(column)] for column in order))
         sorted_by = tuple(distinct[: distinct.index(first[key])])
         self.order = None if "" in map(undirected, sorted_by) else sorted_by
+        self.leading_order = tuple(takewhile(undirected, sorted_by))
         self.backwards = first[key] != key
         self.tie: Columns = () if first[key] == KEY else (first[key],)
         if self.order == () and self.stops_early and len(self.clauses) == 1:
@@ -235,7 +245,7 @@ class Plan:
 
     def _sorted_route(self) -> Route | None:
         """Return the narrowest ranges in the query's order, or else in the reverse order."""
-        order, tie = self.order or (), self.tie
+        order, tie = self.leading_order, self.tie
         best = self._route((*order, *tie))
         for last, ties in (tie, len(tie)), (opposite(tie or (KEY,)), 0):
             route = self._route((*opposite(order), *last))
@@ -317,6 +327,30 @@ class Plan:
             return False
         is_single = len(self.clauses) == 1 and all(op != IN for _, op in self.clauses[0])
         return is_single or not any(map(has_items, route.indexes[0].columns))
+
+    # --- searches ---------------------------------------------------------------------------------
+
+    @cached_property
+    def search_order(self) -> Route | None:
+        """The ranges that have a search's keys in `leading_order`, if it needs only a page of them.
+
+        Their index is the one that serves the same query without words.
+        """
+        limits = [step.name for step in self.tail if step.name not in ("map", "drop")]
+        if not self.leading_order or limits[:1] != ["take"] or any(x.untyped for x in self._steps):
+            return None
+        # A store cannot narrow a range of states.
+        indexes = tuple(x for x in self.layout.indexes if not is_state(x.columns[0]))
+        layout = self.layout._replace(indexes=indexes)
+        return Plan(layout, self._steps, self.clauses, self.paths)._sorted_route()
+
+    def tests_only_words(self, route: Route) -> bool:
+        """Return whether a route `searches`, and its ranges serve all conditions but that one."""
+        for access, clause in zip(route.accesses or (), self.clauses, strict=False):
+            unused = [op for at, (_, op) in enumerate(clause) if at not in access.used]
+            if unused != [ALL_EQUAL, ALL_PREFIXES, RESIDUAL]:
+                return False
+        return route.searches
 
     # --- groups -----------------------------------------------------------------------------------
 

@@ -36,6 +36,8 @@ from ..values.value_types import Value, Variant
 from .conditions import normal_form, resolved
 from .joins import Join, JoinRace
 from .policies import PolicyFilter, readable_rows
+from .search_keys import KeyOrder
+from .search_rows import SearchRows
 from .sorting import Sorter, SortKey, applied
 from .stages import (
     DropStage,
@@ -226,6 +228,9 @@ class Execution:
 
     async def _open(self, ranges: Ranges) -> Stream:
         plan, route = self._plan, self._routes[0]
+        # A statement has sent the rows of a rare word already, and gives up on any other.
+        if route.searches and not (self._table.remote and CURRENT.get().is_fetched):
+            return await self._search(route, ranges)
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
         filters = [] if ranges.exact else self._filters()
@@ -332,6 +337,36 @@ class Execution:
             return [entry.value for _, entry in rows]
         is_needed = values or self._query.part == "keys"
         return self._query.items(rows) if is_needed else [None] * len(rows)
+
+    # --- searches ---------------------------------------------------------------------------------
+
+    async def _search(self, route: PreparedRoute, ranges: Ranges) -> Stream:
+        """Return the items of a route that `searches`, for which it finds the keys first."""
+        search, *further = [stage.search for stage in self._leading_filters if stage.search]
+        keys = await fetched(search.read, self._table, ranges.parts)
+        filters = self._filters()
+        if search.is_exact and not further and all(part.exact for part in ranges.parts):
+            filters = [] if route.tests_only_words else [x for x in filters if not x.search]
+        are_items = not filters and self._may_use_entries
+        sorts = [SortStage(self._sort_keys())] if route.needs_sort else []
+        rows = SearchRows(self._slot, self._query, filters, sorts)
+        if self._plan.goal in ("count", "exists"):
+            return Stream([None] * len(keys)) if are_items else await rows.all_items(keys)
+        order, needed = self._key_order(), needed_items(self._tail)
+        if order is None or needed is None:
+            return await rows.all_items(keys, self._tail)
+        first = self._tail[0]
+        unused = first.size if are_items and isinstance(first, DropStage) else 0
+        items = await rows.first_items(keys, order, needed, unused)
+        return await through(Stream(items), self._tail)
+
+    def _key_order(self) -> KeyOrder | None:
+        """Return what orders the keys of a search's page, if an index can."""
+        if (route := self._plan.search_order) is not None:
+            with suppress(IndexUnusable):
+                ranges = self._query.search_order_ranges(self._operands).parts
+                return KeyOrder(self._table, route, ranges, len(self._plan.leading_order))
+        return None
 
     # --- groups -----------------------------------------------------------------------------------
 

@@ -7,9 +7,11 @@ declared type have the order of `model/row_fields.py` instead.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
+from functools import cached_property
 from inspect import iscoroutinefunction
+from itertools import groupby
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -91,9 +93,24 @@ async def applied(function: Value, items: list[Value]) -> list[Value]:
 
 
 class SortKey(NamedTuple):
+    """A field or lambda. If it `is_costly`, it never waits or fails, and is skipped if possible."""
+
     by: Value
     descending: bool
     order: Order
+    is_costly: bool = False
+
+
+class _LazyRank:
+    """The rank of a row by a costly key."""
+
+    def __init__(self, key: SortKey, row: Value) -> None:
+        self._key = key
+        self._row = row
+
+    @cached_property
+    def rank(self) -> tuple[int, Any]:
+        return self._key.order.rank(self._key.by.fn(self._row))
 
 
 class Sorter:
@@ -103,6 +120,8 @@ class Sorter:
         self._keys, self._most = keys, most
         self._is_typed = all(key.order.is_typed(key.by) for key in keys)
         self._rows: list[Value] = []
+        self._lazy = next((at for at, key in enumerate(keys) if key.is_costly), None)
+        """The position of a key that is evaluated only for rows that tie in the earlier ones."""
         self._untyped = None
         if not self._is_typed and len(keys) == 1:
             self._untyped = FieldSort(text(keys[0].by), keys[0].descending, most)
@@ -114,17 +133,37 @@ class Sorter:
         elif not self._is_typed:
             self._rows += page
         else:
-            ranks = [
-                map(key.order.rank, await key.order.values(key.by, page)) for key in self._keys
-            ]
+            ranks: list[Iterable[object]] = []
+            for at, key in enumerate(self._keys):
+                if at == self._lazy:
+                    ranks.append([_LazyRank(key, row) for row in page])
+                else:
+                    ranks.append(map(key.order.rank, await key.order.values(key.by, page)))
             self._rows += zip(*ranks, labels or page, strict=True)
             if self._most is not None and len(self._rows) > 2 * self._most:
                 self._sort()
 
     def _sort(self) -> None:
         for at, key in reversed(list(enumerate(self._keys))):
-            self._rows.sort(key=itemgetter(at), reverse=key.descending)
+            if at != self._lazy:
+                self._rows.sort(key=itemgetter(at), reverse=key.descending)
+        if self._lazy is not None:
+            self._break_ties(self._lazy)
         self._rows = self._rows[: self._most]
+
+    def _break_ties(self, at: int) -> None:
+        """Apply the lazy key to the first rows, which are sorted by all other keys."""
+        rows: list[Value] = []
+        for _, group in groupby(self._rows, itemgetter(slice(at))):
+            if self._most is not None and len(rows) >= self._most:
+                break
+            tied = list(group)
+            if len(tied) > 1:
+                ranked = [(row[at].rank, row) for row in paced(tied)]
+                ranked.sort(key=itemgetter(0), reverse=self._keys[at].descending)
+                tied = [row for _, row in ranked]
+            rows += tied
+        self._rows = rows
 
     async def rows(self) -> list[Value]:
         """Return the sorted rows."""

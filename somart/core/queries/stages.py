@@ -12,6 +12,7 @@ from ..model.query import Condition, Step
 from ..values.value_types import Lambda, Value
 from .aggregates import Grouping, StoredFold
 from .joins import Join
+from .search_keys import SearchKeys
 from .sorting import Sorter, SortKey
 from .streams import Filtered, Items, Mapped, Stream, Window
 
@@ -20,6 +21,7 @@ class FilterStage(NamedTuple):
     """Selects items. Without a `test` it only proposes rows, and for `find` it `stops` at a match.
 
     `substrings` is a second condition, which has only the substrings that the test requires.
+    `search` is set for a `text_search`.
     """
 
     test: Lambda | None
@@ -27,6 +29,7 @@ class FilterStage(NamedTuple):
     stops: bool = False
     substrings: Condition[Value] = None
     joins: Sequence[Join] = ()
+    search: SearchKeys | None = None
     step: Step = Step("filter")
 
 

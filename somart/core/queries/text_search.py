@@ -1,4 +1,4 @@
-"""The stages with which a query evaluates `text_search` (design/storage.md)."""
+"""The stages with which a query evaluates `text_search` (design/text-search.md)."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from ..model.row_fields import cell
 from ..values.argument_checks import field_argument, is_function
 from ..values.search_words import TextSearch
 from ..values.value_types import Lambda, Value
+from .search_keys import SearchKeys
 from .sorting import Order, SortKey
 from .stages import FilterStage, SortStage, Stage
 
 
 def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[Stage, ...]:
-    """Return a filter and a sort, or no stage for a query without words.
+    """Return a filter and a sort, or no stage for a blank query.
 
     `column` has the words of the fields, if an index can have them.
     """
@@ -28,14 +29,16 @@ def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[S
     if column:
         comparisons = map(q.Comparison, repeat(column), q.SEARCH_OPERATORS, _operands(search))
         condition = q.Junction("&&", (*comparisons, None))
+    keys = SearchKeys(search.is_exact) if column else None
+    score = _of_fields(fields, search.score)
     return (
-        FilterStage(_of_fields(fields, search.matches), condition),
-        SortStage([SortKey(_of_fields(fields, search.score), True, Order())]),
+        FilterStage(_of_fields(fields, search.matches), condition, search=keys),
+        SortStage([SortKey(score, True, Order(), is_costly=not iscoroutinefunction(score.fn))]),
     )
 
 
 def search_operand(query: Value, position: int) -> Value:
-    """Return an operand of a search for a read plan, or `()` if its query has no words."""
+    """Return an operand of a search for a read plan, or `()` if its query is blank."""
     if not query or (search := TextSearch(query)).is_blank:
         return None
     return _operands(search)[position]

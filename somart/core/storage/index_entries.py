@@ -43,6 +43,8 @@ class SortedEntries:
 
     def entries(self, wanted: IndexRange) -> list[bytes]:
         found = self._sorted.irange(wanted.low, wanted.high, (True, False), wanted.backwards)
+        if (among := wanted.among) is not None:
+            found = (entry for entry in found if key_of(entry) in among)
         return list(islice(found, wanted.limit))
 
     def count(self, wanted: IndexRange) -> int:

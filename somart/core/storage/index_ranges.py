@@ -30,10 +30,10 @@ from .index_keys import (
     encode_value,
     successor,
 )
-from .indexes import FIRST, Index, IndexColumn, index_key_of
+from .indexes import FIRST, SEPARATOR, Index, IndexColumn, index_key_of
 from .narrowing import Intersection, Substrings
 
-Form = Literal["rows", "keys", "count", "groups", "distinct", "fold"]
+Form = Literal["rows", "keys", "count", "groups", "distinct", "fold", "key_set"]
 ColumnTest = tuple[str, Value]
 """An operator and its right operand: ==, <, <=, >, >=, `starts_with`, or != with `()`."""
 
@@ -41,7 +41,8 @@ Match = tuple[bytes, Any]
 """An entry with its row (`rows`) or None (`keys`), or the first entry of an index key with the
 number of its entries (`groups`) or any positive number (`distinct`). `count` gives a single match,
 an empty entry with the number. `fold` gives the totals of `index_folds.py`, or none if the index
-has markers.
+has markers. `key_set` gives an empty entry with the keys of the rows that have an entry in each of
+the `item_ranges`, whatever the `limit`.
 """
 
 _COMPARABLE = {
@@ -55,6 +56,14 @@ _SORTABLE = (INT | FLOAT, INT | DECIMAL, TEXT | UNIT)
 """The mixtures of types that an untyped `sort_by` orders as an index does."""
 
 
+class ItemRange(NamedTuple):
+    """The entries for a prefix of items, or for one item. The latter are `whole` and a key."""
+
+    low: bytes
+    high: bytes
+    whole: bytes = b""
+
+
 class IndexRange(NamedTuple):
     """The entries from `low` up to but excluding `high`, or the first `limit` matches among them.
 
@@ -65,6 +74,7 @@ class IndexRange(NamedTuple):
     * `machine`: the table of the states, if the index has any.
     * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
     * `intersection`, `substrings`: let a store skip some of the `rows` or `keys`.
+    * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
     """
 
     index: Index  # type: ignore[assignment]
@@ -77,6 +87,7 @@ class IndexRange(NamedTuple):
     machine: Any = None
     intersection: Intersection | None = None
     substrings: Substrings = ()
+    among: frozenset[str] | None = None
     form: Form = "rows"
     limit: int | None = None
     backwards: bool = False
@@ -87,12 +98,27 @@ class IndexRange(NamedTuple):
 
     def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
         """Return a request for this range."""
-        return _range_of((*self[:10], form, limit and min(limit, 1 << 62), backwards))
+        return _range_of((*self[:11], form, limit and min(limit, 1 << 62), backwards))
 
     @property
     def intersects_links(self) -> bool:
         """Whether other rows than an entry's own decide if the store skips it."""
         return self.intersection is not None and not self.index.has_items
+
+    def item_ranges(self) -> list[ItemRange]:
+        """Return this range and those of its intersection. The last column must have the items."""
+        is_whole = self.fixed == len(self.index.columns)
+        whole = self.low.removesuffix(FIRST) + SEPARATOR if is_whole else b""
+        ranges = [ItemRange(self.low, self.high, whole)]
+        if (others := self.intersection) is not None:
+            for at, start in enumerate(others.starts()):
+                whole = start + SEPARATOR if at < len(others.parts) else b""
+                ranges.append(ItemRange(start, successor(start), whole))
+        return ranges
+
+    def is_in_key_set(self, entries: Sequence[bytes]) -> bool:
+        """Return whether a row with these entries belongs to the range's `key_set`."""
+        return all(any(x.low <= entry < x.high for entry in entries) for x in self.item_ranges())
 
     def after(self, entry: bytes) -> IndexRange:
         """Return what follows an entry in its direction."""
@@ -106,6 +132,8 @@ class IndexRange(NamedTuple):
         """Return the result for the matches of disjoint sets of rows."""
         if self.form == "count":
             return IndexPage([(b"", sum(number for _, number in matches))], flags)
+        if self.form == "key_set":
+            return IndexPage([(b"", frozenset().union(*(keys for _, keys in matches)))], flags)
         if self.form == "fold" and self.index.packing:
             return IndexPage(
                 [] if flags else self.index.packing.merge(matches)[: self.limit], flags
@@ -130,6 +158,12 @@ class IndexPage(NamedTuple):
 
     matches: list[Match]
     flags: int
+
+    @property
+    def key_set(self) -> frozenset[str]:
+        """The result of a read in that form."""
+        keys: frozenset[str] = self.matches[0][1]
+        return keys
 
 
 class IndexUnusable(Exception):
@@ -180,7 +214,8 @@ def intersected(
 ) -> IndexRange:
     """Return a range whose entries must also occur with other values in the column `number`.
 
-    The range fixes that column, or bounds it by a prefix.
+    The range fixes that column, or bounds it by a prefix. It stays `exact` if no value is left out,
+    but a store must apply the intersection only to a `key_set`.
     """
     column, own_parts = wanted.index.columns[number], wanted.index.parts(wanted.low)
     head = b"".join(own_parts[:number])
@@ -191,6 +226,9 @@ def intersected(
         for prefix in prefixes
         if not ends_in_microseconds(prefix)
     ]
+    most = limits.INTERSECTED_RANGES
+    has_all = len(starts) == len(prefixes) and max(len(parts), len(starts)) <= most
+    exact = wanted.exact and has_all and wanted.low < wanted.high and not column.descending
     if parts and not own:  # only entries with a whole value are in the order of their rows
         own = parts[0]
         wanted = wanted._replace(
@@ -199,10 +237,9 @@ def intersected(
     parts = [part for part in dict.fromkeys(parts) if part != own]
     starts = [start for start in dict.fromkeys(starts) if head + start != wanted.low]
     if column.descending or not (parts or starts):
-        return wanted._replace(exact=False)
-    most = limits.INTERSECTED_RANGES
+        return wanted._replace(exact=exact)
     intersection = Intersection(number, head, own, (*parts[:most],), (*starts[:most],))
-    return wanted._replace(exact=False, intersection=intersection)
+    return wanted._replace(exact=exact, intersection=intersection)
 
 
 def prefix_selector(

@@ -19,7 +19,7 @@ from .table_writes import Changed, TableWrites
 
 if TYPE_CHECKING:
     from .index_entries import ChangedEntries
-    from .index_ranges import IndexPage, IndexRange
+    from .index_ranges import IndexPage, IndexRange, Match
 
 T = TypeVar("T")
 
@@ -67,6 +67,7 @@ class Overlay(Generic[T]):
             for key, entry in self._changed(table).items()
             if (after is None or key > after)
             and (before is None or key < before)
+            and (wanted.among is None or key in wanted.among)
             and not is_reserved_key(key)
         }
 
@@ -104,7 +105,11 @@ class Overlay(Generic[T]):
         own = self._changed_entries(table, wanted)
         if wanted.lists_entries:
             return own.over(read, wanted, partial(self._row, table))
-        if wanted.form == "count" and len(own.by_key) <= _RECOUNTED:
+        if wanted.form == "key_set":
+            page = read(wanted)
+            written = {key for key, entries in own.by_key.items() if wanted.is_in_key_set(entries)}
+            matches: list[Match] = [(b"", page.key_set.difference(own.by_key)), (b"", written)]
+        elif wanted.form == "count" and len(own.by_key) <= _RECOUNTED:
             reads = [partial(_entries, self.base.get, table, wanted, key) for key in own.by_key]
             found: list[Any] = gather([partial(read, wanted), *reads])
             page, *replaced = found

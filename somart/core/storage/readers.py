@@ -46,6 +46,7 @@ class KeyRange(NamedTuple):
     """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 
     `last` selects the last `limit` keys instead. A store may skip the rows that lack `substrings`.
+    In place of the bounds, `among` can name keys from a `key_set` of one of the table's indexes.
     """
 
     after: Key | None = None
@@ -53,6 +54,7 @@ class KeyRange(NamedTuple):
     limit: int | None = None
     last: bool = False
     substrings: Substrings = ()
+    among: frozenset[str] | None = None
 
 
 ALL = KeyRange()

@@ -436,6 +436,8 @@ class Transaction(Overlay[TableHandle]):
         return (self.counted(table, [row])[0] for row in rows)
 
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+        if wanted.form == "key_set" or wanted.among is not None:
+            return super().read_index(table, wanted)  # a search counts the rows that it then loads
         if not (self.writes or self.row_limit):  # a join does this for each of its rows
             page = self.base.read_index(table, wanted)
             self.rows_read += len(page.matches)

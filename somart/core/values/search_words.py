@@ -1,4 +1,4 @@
-"""What `text_search` indexes of a row, and how it matches and ranks one (design/storage.md).
+"""What `text_search` indexes of a row, and how it matches and ranks one (design/text-search.md).
 
 The index has each word. Of text without spaces it has each pair of neighbouring characters and the
 last character, so that every character begins an entry:
@@ -20,22 +20,28 @@ from .value_types import Value
 
 _JOINER = re.compile("[-'\u2010\u2011\u2019]")
 """The hyphens and apostrophes within words such as `e-mail` and `O'Brien`."""
+_NO_WORD = "?"
+"""Stands for a query of symbols alone. No word begins with it."""
 _LONGEST_RANKED_FIELD = 1_000
 """Fields with more words than this rank alike."""
 
 
 def _words(value: Value) -> list[str]:
     """Return the words of a field's value. Raises SomaError if it holds no text."""
+    return [word for text in _texts(value) for word in _words_of_text(text)]
+
+
+def _texts(value: Value) -> list[str]:
     if type(value) is str:
-        return _words_of_text(value)
+        return [value]
     if value is None:
         return []
     if type(value) is int:
-        return folded_words(str(value))
+        return [str(value)]
     if type(value) is list:
-        return [word for item in value for word in _words(item)]
+        return [text for item in value for text in _texts(item)]
     if plain(value) is not value:
-        return _words(plain(value))
+        return _texts(plain(value))
     raise invalid_value(f"text_search cannot search {excerpt(value)}: it is not a String")
 
 
@@ -73,7 +79,8 @@ class TextSearch:
     """What a user has typed. Raises SomaError if that is no String or too long.
 
     Each row that matches has all `items` in the index, and an item for each of the `prefixes`.
-    Unless the search `is_blank`, there is at least one prefix.
+    Unless the search `is_blank`, there is at least one prefix. If it `is_exact`, each row with
+    those items matches.
     """
 
     def __init__(self, query: Value) -> None:
@@ -85,7 +92,13 @@ class TextSearch:
                 f" but this one has {len(query)}"
             )
         words = folded_words(query or "")
-        self.is_blank = not words
+        terms = (query or "").split()
+        self.is_blank = not terms
+        if terms and not words:
+            words = [_NO_WORD]
+        self._sequences = _sequences(terms)
+        # The index has no positions, neither of words nor of the pairs in a longer run.
+        self.is_exact = not (self._sequences or any(is_unspaced(x) and len(x) > 2 for x in words))
         self.items: list[str] = []
         self.prefixes: list[str] = []
         self._patterns: list[str] = []
@@ -109,9 +122,12 @@ class TextSearch:
             self._patterns.append(f" {word} ")
 
     def matches(self, values: list[Value]) -> bool:
-        """Return whether the values of a row's fields together have all words."""
+        """Return whether the values of a row's fields together have all words and sequences."""
         text = _spaced(values)
-        return all(pattern in text for pattern in self._patterns)
+        if not all(pattern in text for pattern in self._patterns):
+            return False
+        lines = _lines(values) if self._sequences else ""
+        return all(sequence in lines for sequence in self._sequences)
 
     def score(self, values: list[Value]) -> int:
         """Return the relevance of a row that matches. More is better.
@@ -129,6 +145,27 @@ class TextSearch:
         for is_close in self._phrase in best, self._whole_last_word in best:
             score = 2 * score + is_close
         return score * _LONGEST_RANKED_FIELD - min(best.count(" "), _LONGEST_RANKED_FIELD - 1)
+
+
+def _sequences(terms: list[str]) -> list[str]:
+    """Return what `_lines` must contain for the terms of a query that have several words.
+
+    ["2027-03-04", "due", "ann@exa"]   →   [" 2027 03 04 ", " ann exa"]
+    """
+    words_by_term = [words for words in map(folded_words, terms) if words]
+    sequences = []
+    for position, words in enumerate(words_by_term, 1):
+        if len(words) > 1:
+            start = "" if is_unspaced(words[0]) else " "
+            end = "" if is_unspaced(words[-1]) or position == len(words_by_term) else " "
+            sequences.append(start + " ".join(_with_joined_runs(words)) + end)
+    return sequences
+
+
+def _lines(values: list[Value]) -> str:
+    """Return a line of words for each String, with its joiners and without them."""
+    forms = {form for text in _texts(values) for form in (text, _JOINER.sub("", text))}
+    return "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
 
 
 def _spaced(value: Value) -> str:

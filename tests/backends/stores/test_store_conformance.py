@@ -185,7 +185,7 @@ async def ranges_counts_and_queries_see_own_writes(backend):
 
 
 def within(rows, wanted):
-    after, before, limit, last, _ = wanted
+    after, before, limit, last, *_ = wanted
     rows = [one for one in rows if (after or "") < one[0] and (before is None or one[0] < before)]
     return rows[-limit:] if last and limit else rows[:limit]
 

@@ -292,7 +292,7 @@ FAULTS = {
     ),
     "the server compares too little": (
         "postgres",
-        SEARCHES[0],
+        INTERSECTIONS[0],
         (narrowed_ranges._EntryQuery, "_suffix", lambda _, __, alias: f"{alias}.owner"),
     ),
     "new links are ignored": ("node", WRITES[0], (IndexRange, "intersects_links", False)),
@@ -378,7 +378,8 @@ def test_a_page_with_its_total_is_as_cheap_without_words_as_without_a_search(bac
             app = version.app
             await app.invoke("A", "fill", [with_five_matches(0, 100)], caller=SYSTEM)
             assert await rows_read(app, 0, ["", [], 0], CALLERS[1]) == ([100, [0, 1]], 3)
-            assert await rows_read(app, 0, ["rare", [], 0], CALLERS[1]) == ([5, [0, 1]], 10)
+            rows = 5 if backend.name == "node" else 10  # both queries read a statement's rows
+            assert await rows_read(app, 0, ["rare", [], 0], CALLERS[1]) == ([5, [0, 1]], rows)
 
     trio.run(main)
 

@@ -48,6 +48,8 @@ docs.values |> max_by("size")
 docs.values |> text_search("t", "tag", "team") |> take(2)
 [docs.values |> text_search("blue t{n % 3}", "tag", "team") |> len(), own.len]
 own.values |> text_search("t{n % 3}", "tag")
+own.values |> text_search("t", "tag") |> sort_by("size", "desc") |> drop(1) |> take(2)
+docs.values |> text_search("t", "tag", "team") |> sort_by("id", "desc") |> drop(1) |> take(2)
 own.values |> filter(d => ["t0", "red"] |> all(w => contains([d.tag, d.team], w)))
 open.values |> filter(d => ["t{n % 3}"] |> all(t => stars.has((d.id, t))))
 docs.values |> count(d => contains(d.tag, "1"))

@@ -47,7 +47,14 @@ def titles(query, *texts):
         ("obrien", "O'Brien"),
         ("brien", "O\u2019Brien"),
         ("wifi down", "Wi-Fi is down"),
-        ('" OR 1=1 -- *', "or 1"),
+        ('" OR 1=1 -- *', "or 1=1"),
+        ("2027-03-04", "due 2027-03-04."),
+        ("2027-03-0", "due 2027/03/04"),
+        ("XR-2040 pump", "Pump xr 2040"),
+        ("sales.eu@exa", "to sales.eu@example.org"),
+        ("obrien@example.org", "o'brien@example.org"),
+        ("3月4日", "2027年3月4日まで"),
+        ("5 €", "5 euros"),
     ],
 )
 def test_a_text_is_found(query, text):
@@ -60,6 +67,14 @@ def test_a_text_is_found(query, text):
         ("voice", "Wrong invoice"),
         ("wro invoice", "Wrong invoice"),
         ("wrong bill", "Wrong invoice"),
+        ("2027-03-04", "2027-04-03"),
+        ("2027-03-04", ["2027-03", "04"]),
+        ("10.0.0.1 down", "10.0.0.12 is down for 1 hour"),
+        ("sales.eu@example.org", "sales.us@example.org, help.eu@example.com"),
+        ("down.wifi", "Wi-Fi is down"),
+        ("3月4日", "4月3日"),
+        ("€", "5 euros"),
+        ("?", "why?"),
         ("京東", "東京"),
         ("東京都", "東京 京都"),
         ("かき", "がき"),
@@ -71,8 +86,8 @@ def test_a_text_is_not_found(query, text):
     assert titles(query, text) == []
 
 
-@pytest.mark.parametrize("query", ["", "  ", "?!", None])
-def test_a_query_without_words_keeps_all_rows_in_their_order(query):
+@pytest.mark.parametrize("query", ["", "  ", None])
+def test_a_blank_query_keeps_all_rows_in_their_order(query):
     assert titles(query, "b", "a") == ["b", "a"]
 
 
@@ -102,11 +117,14 @@ def test_the_index_has_what_each_matching_row_is_looked_up_by():
     for _ in range(3000):
         fields = ["".join(rng.choices(alphabet, k=rng.randrange(12))) for _ in range(2)]
         search = TextSearch("".join(rng.choices(alphabet, k=rng.randrange(1, 5))))
-        if not search.is_blank and search.matches(fields):
-            matches += 1
-            items = indexed_words(*fields)
-            assert {*search.items} <= {*items}
-            assert all(any(x.startswith(prefix) for x in items) for prefix in search.prefixes)
+        items = indexed_words(*fields)
+        has_prefixes = all(any(x.startswith(start) for x in items) for start in search.prefixes)
+        is_candidate = has_prefixes and {*search.items} <= {*items}
+        if search.matches(fields):
+            matches += not search.is_blank
+            assert is_candidate
+        elif search.is_exact:
+            assert not is_candidate
     assert matches > 300
 
 

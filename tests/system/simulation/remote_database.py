@@ -50,12 +50,13 @@ class Snapshot(NamedTuple):
         return None if entry is None or 0 < entry.expires <= self.now else entry
 
     def scan(self, table: str, wanted: KeyRange) -> list[Item]:
-        after, before, limit, last, _ = wanted
+        after, before, limit, last, *_ = wanted
         found = [
             (key, entry)
             for key in sorted(self.tables.get(table, {}))
             if (entry := self.get(table, key)) is not None and not is_reserved_key(key)
             if (after is None or key > after) and (before is None or key < before)
+            if wanted.among is None or key in wanted.among
         ]
         if limit is None:
             return found
@@ -70,10 +71,14 @@ class Snapshot(NamedTuple):
     def read_index(self, table: str, wanted: IndexRange) -> IndexPage:
         matches, flags = [], 0
         for key, row in self.scan(table, KeyRange()):
-            for entry in wanted.index.entries(key, row, self.get(wanted.index.machine, key)):
+            entries = wanted.index.entries(key, row, self.get(wanted.index.machine, key))
+            if wanted.form == "key_set" and wanted.is_in_key_set(entries):
+                matches.append((b"", {key}))
+            is_listed = wanted.form != "key_set" and (wanted.among is None or key in wanted.among)
+            for entry in entries:
                 if entry < FIRST:
                     flags |= flags_of(entry)
-                elif wanted.low <= entry < wanted.high:
+                elif is_listed and wanted.low <= entry < wanted.high:
                     matches.append(wanted.match(entry, row))
         return wanted.page(matches, flags)
 

@@ -16,6 +16,7 @@ from ...storage.range_reads import RangeBound, RangeRead
 from ...values import Value
 from .indexes import DiskEntries
 from .intersection import IntersectedEntries
+from .key_sets import KeySets
 from .table import Table
 
 
@@ -24,8 +25,13 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
     if table.indexes is None or (index := table.indexes.get(wanted.index.text)) is None:
         raise IndexUnusable
     source = index.source()
+    if wanted.form == "key_set":
+        keys = KeySets(source, index.entries_of).keys(wanted)
+        return wanted.page([(b"", _unexpired(table, keys, hide))], source.flags())
     entries_in = source.entries
-    if wanted.intersection is not None:
+    if wanted.among is not None:
+        entries_in = KeySets(source, index.entries_of).entries_among
+    elif wanted.intersection is not None:
         entries_in = IntersectedEntries(source, wanted, index.entries_of).entries
     matches: list[Match]
     if wanted.form == "rows":
@@ -47,6 +53,12 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
     else:
         matches = _groups(source, wanted)
     return IndexPage(matches, source.flags())
+
+
+def _unexpired(table: Table, keys: set[str], hide: int) -> set[str]:
+    if table.behind:  # only a row shows that it has expired
+        keys = {key for key in keys if table.entry(key) is not None}
+    return keys.difference(table.overdue(hide)) if hide else keys
 
 
 def _rows(
@@ -123,11 +135,17 @@ class IndexRead:
     def span(self) -> RangeRead | None:
         """Describe the read by its conditions on states and plain fields, as every version can."""
         wanted, seen = self._wanted, self._seen
-        if not wanted.lists_entries:
-            page = self._read(wanted.reading("keys", limits.SPAN_KEYS + 1))
-            if page is None or len(seen := page.matches) > limits.SPAN_KEYS:
-                return None
-        index, keys = wanted.index, tuple(key_of(entry) for entry, _ in seen)
+        if wanted.form == "key_set":
+            keys = tuple(sorted(seen[0][1]))
+        elif wanted.lists_entries:
+            keys = tuple(key_of(entry) for entry, _ in seen)
+        elif page := self._read(wanted.reading("keys", limits.SPAN_KEYS + 1)):
+            keys = tuple(key_of(entry) for entry, _ in page.matches)
+        else:
+            return None
+        if not wanted.lists_entries and len(keys) > limits.SPAN_KEYS:
+            return None
+        index = wanted.index
         span = RangeRead(
             self.tables[0].name, keys, None, machine=index.machine, initial=index.initial
         )

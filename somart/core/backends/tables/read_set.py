@@ -57,7 +57,7 @@ class PageRead:
     def span(self) -> RangeRead:
         from ...storage.range_reads import RangeRead
 
-        after, before, limit, backwards, _ = self._wanted
+        after, before, limit, backwards, *_ = self._wanted
         if backwards:
             after, before = before, after
         keys = [key for key, _ in self._seen] if self._values else self._seen

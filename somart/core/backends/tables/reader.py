@@ -14,6 +14,7 @@ from typing import Any
 from ...base import limits
 from ...storage.index_ranges import IndexPage, IndexRange
 from ...storage.interface import ALL, KeyRange
+from ...storage.overlay import first_of_range
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
@@ -90,6 +91,9 @@ class TableReader:
         return self._range(table, wanted, values=True)
 
     def _range(self, table: Table, wanted: KeyRange, values: bool) -> list[Any]:
+        if wanted.among is not None:
+            rows = [(key, row) for key in sorted(wanted.among) if (row := self.get(table, key))]
+            return first_of_range(rows if values else [key for key, _ in rows], wanted)
         hide = self._open(table)
         read = partial(read_range, table, wanted, values, hide)
         found, reads = read(), self.reads
@@ -180,7 +184,7 @@ class TableReader:
 
 def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:
     """Return the keys of a range, or with `values` its items, without those expired by `hide`."""
-    after, before, limit, backwards, _ = wanted
+    after, before, limit, backwards, *_ = wanted
     if backwards:
         after, before = before, after
     precedes = gt if backwards else lt

@@ -56,6 +56,7 @@ class PreparedRoute:
         self.ranges, self.exact, self.races = ranges, route.exact, route.races
         self.is_scan, self.has_index = route.accesses is None, bool(route.indexes)
         self.counts_entries = plan.counts_entries(route)
+        self.searches, self.tests_only_words = route.searches, plan.tests_only_words(route)
         # Sorting by key also removes the rows that a range repeats.
         has_repeats = route.repeats and plan.goal != "exists"
         self.needs_key_sort = route.order is None and (has_repeats or not plan.any_order)
@@ -165,6 +166,12 @@ class PreparedQuery:
         if others or not (access.index and access.exact) or any(x.op == q.IN for x in clause):
             return None
         return self._selectors.of_index(access, clause)
+
+    @cached_property
+    def search_order_ranges(self) -> Selector:
+        """The selector of the plan's `search_order`."""
+        assert self.plan.search_order is not None
+        return self._selectors.of_route(self.plan.search_order, self.template)
 
     # --- groups -----------------------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ from collections import defaultdict
 from functools import cache
 from typing import NamedTuple
 
+from ....core.base import limits
 from ....core.storage.index_keys import successor
 from ....core.storage.indexes import HASH_BYTES, Index
 from ....core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
@@ -39,10 +40,16 @@ class Page(NamedTuple):
     backwards: bool
     has_values: bool
     substrings: Substrings
+    among: frozenset[str] | None
 
     @property
     def direction(self) -> str:
         return "desc" if self.backwards else "asc"
+
+    def listed_keys(self) -> str:
+        """Return a query for the keys `among`. It hides their number, so that `in` hashes them."""
+        keys = ",".join([rf"\\x{self.table.encode_key(key).hex()}" for key in self.among or ()])
+        return f"select unnest((select '{{{keys}}}'::bytea[])) as listed_key"
 
     def query(self, position: str, source: str, order: str) -> str:
         """Return the query over a `source` that has rows as `r`, and that ends in a condition."""
@@ -55,7 +62,11 @@ class Page(NamedTuple):
 
 def key_query(page: Page) -> str:
     """Return the query for a page of a table's keys."""
-    within = f"key >= {_bytes(page.low)} and key < {_bytes(page.high)} and {VISIBLE}"
+    within = f"key >= {bytes_literal(page.low)} and key < {bytes_literal(page.high)} and {VISIBLE}"
+    if page.among is not None:
+        row = f"select * from soma.rows where table_id = {page.table.id} and key = listed_key"
+        rows = f"({page.listed_keys()} order by 1 {page.direction}) keys, lateral ({row} limit 1) r"
+        return page.query("key", f"{rows} where {within}", "listed_key")
     return page.query("key", f"soma.rows r where table_id = {page.table.id} and {within}", "key")
 
 
@@ -65,7 +76,12 @@ def index_query(page: Page, index: Index, others: Intersection | None, empty_ran
     Reading `empty_range` first gives the index's markers and pending rows.
     """
     entries = _EntryQuery(page, index, others)
-    query = entries.from_shortest(others) if others and others.own else entries.in_order("true")
+    if page.among is not None:
+        query = entries.of_keys(len(page.among))
+    elif others and others.own:
+        query = entries.from_shortest(others)
+    else:
+        query = entries.in_order("true")
     return f"select * from soma.query('{empty_range}', true) union all ({query})"
 
 
@@ -75,17 +91,32 @@ class _EntryQuery:
     def __init__(self, page: Page, index: Index, others: Intersection | None) -> None:
         self._page, self._index, self._others = page, index, others
         self._id = page.table.indexes[index].id
-        self._low, self._high = _bytes(self._id + page.low), _bytes(self._id + page.high)
+        self._low, self._high = bytes_literal(self._id + page.low), bytes_literal(
+            self._id + page.high
+        )
 
     def in_order(self, test: str) -> str:
         """Return the query that reads the page's own range, if `test` holds."""
         return self._query("soma.entries e", test, "e.entry")
 
+    def of_keys(self, count: int) -> str:
+        """Return the query for the entries of the `count` keys that the page is `among`."""
+        keys = self._page.listed_keys()
+        if count >= limits.SEARCH_RARE_ENTRIES:
+            # Without `is true` this would be a join, which might not keep the range's order.
+            return self.in_order(f"(substr(e.owner, {_ID_BYTES + 1}) in ({keys})) is true")
+        owned = f"select * from soma.entries where owner = {bytes_literal(self._id)} || listed_key"
+        entries = f"""(select owned.* from ({keys}) keys, lateral ({owned} offset 0) owned
+            order by entry {self._page.direction} offset 0) e"""
+        return self._query(entries, "true", "e.entry")
+
     def from_shortest(self, others: Intersection) -> str:
         """Return the query that starts from the shortest range."""
         bounds = [(self._low, self._high)]
         for start in others.starts():
-            bounds.append((_bytes(self._id + start), _bytes(self._id + successor(start))))
+            bounds.append(
+                (bytes_literal(self._id + start), bytes_literal(self._id + successor(start)))
+            )
         ranges = ", ".join(f"({n}, {low}, {high})" for n, (low, high) in enumerate(bounds))
         within = "soma.entries where entry >= low and entry < high"
         size = f"select count(*) from (select from {within} order by entry limit most) counted"
@@ -121,7 +152,7 @@ class _EntryQuery:
         for prefix in others.prefixes:
             start = self._id + others.head + prefix
             # The server must look among the row's entries, and not in the range of the prefix.
-            begins = f"substr(entry, 1, {len(start)}) = {_bytes(start)}"
+            begins = f"substr(entry, 1, {len(start)}) = {bytes_literal(start)}"
             sources.append(f"soma.entries where owner = e.owner and {begins}")
         return [f"(select true from {source} limit 1)" for source in sources]
 
@@ -132,14 +163,16 @@ class _EntryQuery:
             row_key = f"length({alias}.owner) - {_ID_BYTES}"
             entry = f"substr({entry}, 1, length({entry}) - ({row_key}))"
         start, room = _ID_BYTES + len(others.head) + 1, self._index.columns[others.column].room
-        end = f"position({_bytes(bytes(1))} in substr({alias}.entry, {start}, {room}))"
+        end = f"position({bytes_literal(bytes(1))} in substr({alias}.entry, {start}, {room}))"
         return f"substr({entry}, {start} + coalesce(nullif({end}, 0), {room + HASH_BYTES}))"
 
     def _continuing(self, start: bytes, suffix: str) -> str:
-        low = f"{_bytes(self._id + start)} || {suffix}"
+        low = f"{bytes_literal(self._id + start)} || {suffix}"
         if self._index.has_items:
             return f"soma.entries where entry = {low}"
-        return f"soma.entries where entry >= {low} and entry < {low} || {_bytes(bytes([255]))}"
+        return (
+            f"soma.entries where entry >= {low} and entry < {low} || {bytes_literal(bytes([255]))}"
+        )
 
 
 def _has_substrings(substrings: Substrings) -> str:
@@ -155,7 +188,7 @@ def _has_substring(substring: Substring) -> str:
 
 
 def _is_stored(text: str) -> str:
-    return f"position({_bytes(text.encode())} in r.value) > 0"
+    return f"position({bytes_literal(text.encode())} in r.value) > 0"
 
 
 def _in_lower_case(text: str) -> str:
@@ -181,8 +214,9 @@ def _other_cases() -> dict[str, list[str]]:
 
 
 def _as_text(text: str) -> str:
-    return f"encode({_bytes(text.encode())}, 'escape')"
+    return f"encode({bytes_literal(text.encode())}, 'escape')"
 
 
-def _bytes(data: bytes) -> str:
+def bytes_literal(data: bytes) -> str:
+    """Return the SQL for some bytes."""
     return rf"'\x{data.hex()}'::bytea"

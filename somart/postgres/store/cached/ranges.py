@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Self, cast
 
 from ....core.base import limits
 from ....core.storage.index_ranges import Form, IndexPage, IndexRange, Match
-from ....core.storage.indexes import FIRST, MARKER, Index, flags_of, index_key_of, key_of
+from ....core.storage.indexes import FIRST, MARKER, SEPARATOR, Index, flags_of, index_key_of, key_of
 from ....core.storage.interface import KeyRange
 from ....core.storage.narrowing import Intersection, Substrings
 from ....core.storage.rows import Item, Key, TableEntry, is_reserved_key
@@ -20,6 +20,7 @@ from ..layout.index_schema import NO_VALUE
 from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable, RowId, Write
 from .folds import fold_query
+from .key_sets import decode_key_set, key_set_query
 from .narrowed_ranges import Page, index_query, key_query
 
 _PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
@@ -32,7 +33,7 @@ class Request(NamedTuple):
     """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
 
     Rows that have expired by `now` are left out. So are those that fail an `intersection` in its
-    `index`, or that lack `substrings`.
+    `index`, that lack `substrings`, or whose keys are not `among` some.
     """
 
     form: str
@@ -46,11 +47,12 @@ class Request(NamedTuple):
     substrings: Substrings = ()
     index: Index | None = None  # type: ignore[assignment]
     intersection: Intersection | None = None
+    among: frozenset[str] | None = None
 
     @property
     def is_narrowed(self) -> bool:
         """Whether it skips rows for more than their positions, so that any write may change it."""
-        return bool(self.substrings or self.intersection)
+        return bool(self.substrings or self.intersection) or self.among is not None
 
     def __str__(self) -> str:
         now = 0 if self.table.rules.ttl is None else self.now
@@ -64,11 +66,16 @@ class Request(NamedTuple):
 
     def _narrowed_query(self, now: int) -> str:
         bounds = self.low, self.high, self.limit, self.backwards
-        page = Page(self.table, now, *bounds, self.form == "rows", self.substrings)
+        page = Page(self.table, now, *bounds, self.form == "rows", self.substrings, self.among)
         if self.index is None:
             return key_query(page)
-        empty = Request("rows", self.table, now, self.low, self.low, index_id=self.index_id)
-        return index_query(page, self.index, self.intersection, str(empty))
+        return index_query(page, self.index, self.intersection, self.empty_range())
+
+    def empty_range(self) -> str:
+        """Return the query for only the markers and the pending rows of its index."""
+        return str(
+            Request("rows", self.table, self.now, self.low, self.low, index_id=self.index_id)
+        )
 
     def through(self, last: bytes) -> Request:
         return self._replace(low=last) if self.backwards else self._replace(high=last + b"\0")
@@ -84,12 +91,17 @@ def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) 
     low = b"" if wanted.after is None else table.encode_key(wanted.after) + b"\0"
     high = b"\xff" if wanted.before is None else table.encode_key(wanted.before)
     bounds = low, high, wanted.limit, wanted.last
-    return Request("rows" if values else "keys", table, now, *bounds, substrings=wanted.substrings)
+    form = "rows" if values else "keys"
+    return Request(form, table, now, *bounds, substrings=wanted.substrings, among=wanted.among)
 
 
 def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request:
     bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
     request = Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+    if wanted.form == "key_set":
+        return request._replace(index=wanted.index, intersection=wanted.intersection)
+    if wanted.among is not None:
+        return request._replace(index=wanted.index, among=wanted.among)
     # The server sends the states of a page only for an ordinary range.
     if (wanted.intersection or wanted.substrings) and wanted.lists_entries and not wanted.machine:
         return request._replace(
@@ -201,6 +213,8 @@ class KeyRead(PageRead):
             return self.request.form == "rows" or write.entry is None
         if write.entry is None or is_reserved_key(write.key) or self.request.limit == 0:
             return False
+        if self.request.among is not None and write.key not in self.request.among:
+            return False
         return self.covered.has(write.table.encode_key(write.key))
 
 
@@ -232,12 +246,19 @@ class IndexRead(PageRead):
         for key in pending:
             sources = [self.entries[table, key] for table in self.tables]
             entries = wanted.index.entries(key, *sources)
-            found += [(one, 1) for one in entries if one < FIRST or self.request.has(one)]
+            found += [(entry, 1) for entry in entries if entry < FIRST]
+            found += self._matches_of_pending(key, entries)
         self.page = page = self._page(found)
         if wanted.lists_entries:
             self.seen = {key_of(entry) for entry, _ in page.matches}
             is_full = len(page.matches) == wanted.limit
             self.covered = self.request.through(page.matches[-1][0]) if is_full else self.request
+
+    def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
+        """Return what the server would have sent for a row if it had its entries."""
+        if self.request.among is not None and key not in self.request.among:
+            return []
+        return [(entry, 1) for entry in entries if self.request.has(entry)]
 
     def contents(self) -> tuple[list[tuple[bytes, int]], frozenset[bytes]] | None:
         if self.page is None or any(entry[:1] == _PENDING for entry, _ in self.found):
@@ -282,11 +303,13 @@ class IndexRead(PageRead):
             if entry[:1] == MARKER:
                 flags |= flags_of(entry)
             elif entry[:1] not in (_PENDING, _STATE):
-                row = self.entries.get((self.tables[0], key_of(entry)))
-                matches.append(
-                    wanted.match(entry, row) if wanted.lists_entries else (entry, number)
-                )
+                matches.append(self._match(entry, number))
         return wanted.page(matches, flags)
+
+    def _match(self, entry: bytes, number: int) -> Match:
+        if not self._wanted.lists_entries:
+            return entry, number
+        return self._wanted.match(entry, self.entries.get((self.tables[0], key_of(entry))))
 
     def _trim(self) -> None:
         has = self.request.has
@@ -315,6 +338,34 @@ class IndexRead(PageRead):
             not write.knows_replaced(index.reads_values)
             or any(map(self.covered.has, index.entries(key, write.replaced)))
         )
+
+
+class KeySetRead(IndexRead):
+    """A read of an index in the form `key_set`."""
+
+    def __init__(self, request: Request, wanted: IndexRange) -> None:
+        super().__init__(request, wanted)
+        self.query = key_set_query(request.table, wanted, request.now, request.empty_range())
+
+    def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        super().receive(rows, decode)
+        if self.page is not None:
+            self.size += len(self.page.key_set)  # a validation would find them all again
+
+    def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
+        if not self._wanted.is_in_key_set(entries):
+            return []
+        return [(FIRST + SEPARATOR + self.request.table.encode_key(key), 1)]
+
+    def _match(self, entry: bytes, number: int) -> Match:
+        return b"", decode_key_set(entry)
+
+    def is_changed_by(self, write: Write) -> bool:
+        if self.page is None:
+            return True
+        entries = write.entries(self._wanted.index)
+        has_marker = bool(entries) and entries[-1] < FIRST
+        return has_marker or write.key in self.page.key_set or self._wanted.is_in_key_set(entries)
 
 
 class CountRead(PageRead):

@@ -30,6 +30,7 @@ from ..cached.ranges import (
     CountRead,
     IndexRead,
     KeyRead,
+    KeySetRead,
     PageRead,
     RangeRead,
     Request,
@@ -75,6 +76,12 @@ def _weight(read: RangeRead) -> int:
         return 1
     is_short = read.request.limit is not None and read.request.limit <= _SHORT_PAGE
     return 1 if is_short else limits.RANGE_READ_WEIGHT
+
+
+def _new_read(request: Request, wanted: IndexRange | None) -> PageRead:
+    if wanted is None:
+        return CountRead(request) if request.form == "count" else KeyRead(request)
+    return KeySetRead(request, wanted) if request.form == "key_set" else IndexRead(request, wanted)
 
 
 def _neighborhood(request: Request) -> Request:
@@ -480,8 +487,7 @@ class PostgresReader:
                 near if is_shared or not is_lookup else near._replace(high=request.high)
             )
         for one in requests:
-            kind = CountRead if one.form == "count" else KeyRead
-            reads.append(read := kind(one) if wanted is None else IndexRead(one, wanted))
+            reads.append(read := _new_read(one, wanted))
             read.name, read.fills = one._replace(now=0), fills
         return Missing(self._fetch_items, reads, _weight(reads[0]))
 

@@ -17,6 +17,8 @@ from .scopes import Parameters, Scope
 _WHOLE = Access(None)
 _SPARE_ROWS = 8
 _NARROWED_ROWS = 64
+_SEARCHED_ROWS = 20
+"""A statement sends the row of each entry. With more than a page of them, the keys come first."""
 
 
 class Keys(NamedTuple):
@@ -106,6 +108,8 @@ class QueryFetch:
         # A statement skips no rows of a range, so a long page costs more than a narrowed read.
         is_intersected = intersected_column(access, shape_of([clause])[0]) is not None
         is_narrowed = is_intersected or (demand.is_narrowed and not route.exact)
+        if access.searches:
+            return self._whole(access, clause, str(min(self._most, _SEARCHED_ROWS)))
         if not (has_end and (is_ordered or plan.any_order)):
             most = min(self._most, _NARROWED_ROWS) if is_narrowed else self._most
             return self._whole(access, clause, str(most))

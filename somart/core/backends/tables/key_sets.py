@@ -1,0 +1,85 @@
+"""Reads sets of keys from a local index, and the entries of such a set (design/text-search.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import chain
+
+from ...base import limits
+from ...storage.index_entries import SortedEntries
+from ...storage.index_ranges import IndexRange, ItemRange
+from ...storage.indexes import SEPARATOR, keys_of
+from ...storage.rows import Key
+from .indexes import DiskEntries
+
+_ENTRIES_PER_ROW = 256
+"""Reading this many entries costs about as much as loading a row and computing its own."""
+
+
+class KeySets:
+    """Reads the entries of `source`. `entries_of` loads a row and returns all its entries."""
+
+    def __init__(
+        self, source: SortedEntries | DiskEntries, entries_of: Callable[[Key], list[bytes]]
+    ) -> None:
+        self._source = source
+        self._entries_of = entries_of
+
+    def keys(self, wanted: IndexRange) -> set[str]:
+        """Return the keys of the rows that have an entry in each of the `item_ranges`."""
+
+        def size(item: ItemRange) -> int:
+            probe = _bounded(wanted, item).reading("keys", limits.SEARCH_RARE_ENTRIES)
+            return len(self._source.entries(probe))
+
+        items = wanted.item_ranges()
+        shortest, *others = sorted(items, key=size) if len(items) > 1 else items
+        keys = self._all_keys(_bounded(wanted, shortest))
+        for item in others:
+            keys = self._also_in(_bounded(wanted, item), item.whole, keys)
+        return keys
+
+    def _all_keys(self, wanted: IndexRange) -> set[str]:
+        entries = chain.from_iterable(self._batches(wanted))
+        return set(keys_of({entry.rpartition(SEPARATOR)[2] for entry in entries}))
+
+    def _also_in(self, wanted: IndexRange, whole: bytes, keys: set[str]) -> set[str]:
+        """Return those of some keys that have an entry in the range of an item."""
+        if len(keys) >= limits.SEARCH_RARE_ENTRIES:
+            return keys & self._all_keys(wanted)
+        if not whole:
+            return set(keys_of(self.entries_among(wanted._replace(among=frozenset(keys)))))
+        present = set()
+        for key in keys:
+            entry = whole + key.encode("utf-8", "surrogatepass")
+            if self._source.entries(wanted._replace(low=entry, high=entry + b"\0")):
+                present.add(key)
+        return present
+
+    def entries_among(self, wanted: IndexRange) -> list[bytes]:
+        """Return the first entries of a range that belong to the keys `among`."""
+        among = wanted.among
+        assert among is not None
+        budget = _ENTRIES_PER_ROW * len(among)
+        entries: list[bytes] = []
+        for batch in self._batches(wanted):
+            if budget <= 0:  # the keys are so few that their rows are the shorter way
+                of_rows = chain.from_iterable(map(self._entries_of, among))
+                within = [entry for entry in of_rows if wanted.low <= entry < wanted.high]
+                return sorted(within, reverse=wanted.backwards)[: wanted.limit]
+            budget -= len(batch)
+            entries += [x for x, key in zip(batch, keys_of(batch), strict=True) if key in among]
+            if wanted.limit is not None and len(entries) >= wanted.limit:
+                break
+        return entries[: wanted.limit]
+
+    def _batches(self, wanted: IndexRange) -> Iterator[list[bytes]]:
+        rest = wanted._replace(among=None, limit=limits.QUERY_PROBE_KEYS)
+        while entries := self._source.entries(rest):
+            yield entries
+            size = 4 * min(len(entries), limits.ROWS_PER_PAGE)
+            rest = rest.after(entries[-1])._replace(limit=size)
+
+
+def _bounded(wanted: IndexRange, item: ItemRange) -> IndexRange:
+    return IndexRange(wanted.index, item.low, item.high, form="keys")

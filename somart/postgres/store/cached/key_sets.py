@@ -1,0 +1,94 @@
+"""The SQL for the keys of the rows that have some items, such as words (design/text-search.md).
+
+`soma.query` runs it like any other range, so it shares their snapshot and their validation. It
+contains only numbers and hexadecimal digits besides its own words.
+"""
+
+from __future__ import annotations
+
+from ....core.base import limits
+from ....core.storage.index_ranges import IndexRange, ItemRange
+from ....core.storage.indexes import FIRST, HASH_BYTES, SEPARATOR
+from ..layout.index_schema import NO_VALUE
+from ..layout.table import PostgresTable
+from .narrowed_ranges import bytes_literal
+
+
+def key_set_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:
+    """Return the query for a `key_set`, without the rows that have expired by `now`.
+
+    Reading `empty_range` first gives the index's markers and pending rows. The last result has all
+    keys, which are sorted so that its digest is repeatable.
+    """
+    keys = _KeyQuery(table, wanted).intersection()
+    if table.rules.ttl is not None:
+        keys = f"""({keys}) except select key from soma.rows
+            where table_id = {table.id} and expires > 0 and expires <= {now}"""
+    separator = bytes_literal(SEPARATOR)
+    joined = f"coalesce({separator} || string_agg(key, {separator} order by key), '')"
+    return f"""select * from soma.query('{empty_range}', true) union all
+        select {bytes_literal(FIRST)} || {joined}, count(*), {NO_VALUE} from ({keys}) matches"""
+
+
+def decode_key_set(joined: bytes) -> frozenset[str]:
+    """Return the keys in the last result of `key_set_query`."""
+    return frozenset([key.decode("utf-8", "surrogatepass") for key in joined.split(SEPARATOR)[1:]])
+
+
+class _KeyQuery:
+    """Builds queries with the one column `key`."""
+
+    def __init__(self, table: PostgresTable, wanted: IndexRange) -> None:
+        self._id = table.indexes[wanted.index].id
+        self._items = wanted.item_ranges()
+        self._room = wanted.index.columns[-1].room
+        self._item_start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
+
+    def intersection(self) -> str:
+        """Read all ranges, unless one is so short that its rows can be looked up in the others."""
+        of_all = " intersect ".join(f"({self._keys(item)})" for item in self._items)
+        if len(self._items) == 1:
+            return of_all
+        ranges = ", ".join(f"({self._entry(x.low)}, {self._entry(x.high)})" for x in self._items)
+        within, most = (
+            "soma.entries where entry >= low and entry < high",
+            limits.SEARCH_RARE_ENTRIES,
+        )
+        size = f"select count(*) from (select from {within} order by entry limit {most}) counted"
+        tests = " and ".join(map(self._has, self._items))
+        return f"""with rare as materialized (
+                select * from (values {ranges}) ranges(low, high) where ({size}) < {most} limit 1
+            ) select key from (
+                select distinct key from rare, lateral (
+                    select {self._key()} from {within} offset 0
+                ) listed(key) offset 0
+            ) candidates where {tests}
+            union all select key from ({of_all}) common where not exists (select from rare)"""
+
+    def _keys(self, item: ItemRange) -> str:
+        source = f"soma.entries where {self._within('entry', item)}"
+        if item.whole:
+            return f"select substr(entry, {len(self._id + item.whole) + 1}) as key from {source}"
+        # A recursive union always hashes. For `distinct`, the server may choose to sort.
+        return f"""with recursive keys(key) as (
+            select {self._key()} from {source} union select key from keys where false
+        ) select key from keys"""
+
+    def _key(self) -> str:
+        """Return the key of an entry's row. Taking it from `owner` would visit the heap."""
+        start, room = self._item_start, self._room
+        end = f"position({bytes_literal(bytes(1))} in substr(entry, {start}, {room}))"
+        return f"substr(entry, {start + 1} + coalesce(nullif({end}, 0), {room + HASH_BYTES}))"
+
+    def _has(self, item: ItemRange) -> str:
+        if item.whole:
+            test = f"entry = {self._entry(item.whole)} || key"
+        else:  # `substr` makes the server look among the row's entries, and not in the range
+            test = f"owner = {self._entry(b'')} || key and {self._within('substr(entry, 1)', item)}"
+        return f"(select true from soma.entries where {test} limit 1)"
+
+    def _within(self, entry: str, item: ItemRange) -> str:
+        return f"{entry} >= {self._entry(item.low)} and {entry} < {self._entry(item.high)}"
+
+    def _entry(self, entry: bytes) -> str:
+        return bytes_literal(self._id + entry)
