@@ -83,6 +83,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/helpdesk/run.py
 	$(BIN)/python bench/reports/run.py
 	$(BIN)/python bench/search/run.py
+	$(BIN)/python bench/search/notes.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64

@@ -63,12 +63,12 @@ class Node:
         self.server, self.url = server, url
         self._threads = threading.local()
 
-    def call(self, path, body=None, headers=None):
-        """Send a request, a POST if it has a body, and return the result. Raises OSError."""
+    def call(self, path, body=None, headers=None, method="POST"):
+        """Send a request, a GET unless it has a body, and return the result. Raises OSError."""
         link, used = vars(self._threads).pop("link", (None, 0))
         if link is None or time.monotonic() - used > KEEP_ALIVE_SECONDS:
             link = http.client.HTTPConnection("127.0.0.1", self.server.port, timeout=600)
-        method, data = ("GET", None) if body is None else ("POST", json.dumps(body).encode())
+        method, data = ("GET", None) if body is None else (method, json.dumps(body).encode())
         link.request(method, path, data, {"Content-Type": "application/json", **(headers or {})})
         response = link.getresponse()
         text = response.read()
@@ -95,11 +95,14 @@ class Rig(Target):
             max_parallel_workers_per_gather=0,
         )
         self.admin = psycopg.connect(self.dsn, autocommit=True)
-        self.admin.execute("create extension pg_stat_statements")
+        self.admin.execute("create extension if not exists pg_stat_statements")
 
     def database(self, name, template="template1"):
         """Create a database and return its URL."""
         self.admin.execute(f"create database {name} template {template}")
+        return self.url_of(name)
+
+    def url_of(self, name):
         return self.dsn.removesuffix("postgres") + name
 
     def node(self, command, url=None):
@@ -149,12 +152,14 @@ class Rig(Target):
 
 
 @contextmanager
-def running_rig(port):
-    """Run a `Rig` in a temporary folder. `port` is the first one to try."""
+def running_rig(port, kept_folder=None):
+    """Run a `Rig` in `kept_folder` or a temporary one. `port` is the first one to try."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
     os.environ["SOMA_DASHBOARD_TOKEN"] = secrets.token_hex(32)
-    with tempfile.TemporaryDirectory(prefix="soma-bench-") as folder:
-        rig = Rig("rig", Path(folder), SimpleNamespace(port=port, cache="128MiB"))
+    with tempfile.TemporaryDirectory(prefix="soma-bench-") as temporary:
+        folder = Path(kept_folder or temporary).resolve()
+        folder.mkdir(parents=True, exist_ok=True)
+        rig = Rig("rig", folder, SimpleNamespace(port=port, cache="128MiB"))
         try:
             rig.start()
             with rig.admin:
@@ -198,6 +203,10 @@ class Meter:
     def _counters(self):
         database = self._database_counters() if self._node.url else [0, 0, 0]
         return [cpu_seconds(self._node.server.pid), *database, time.monotonic()]
+
+    def cpu_seconds(self):
+        """Return the CPU time that the node and its database have used so far."""
+        return sum(self._counters()[:2])
 
     def _during(self, action, times=1):
         before = self._counters()

@@ -60,14 +60,17 @@ class Target:
     def start_database(self, name="postgres", **overrides):
         """Start PostgreSQL, with the same settings for Soma and its opponent. Return its URL."""
         self.bin, data, user = _postgres_programs(), self.folder / name, None
-        data.mkdir()
+        data.mkdir(exist_ok=True)
         if os.geteuid() == 0:  # PostgreSQL does not run as root
             user = "nobody"
             shutil.chown(data, user)
             self.folder.chmod(0o755)
         initdb = [self.bin / "initdb", "-D", data, "-U", "bench", "-A", "trust", "--no-sync"]
         initdb += ["--locale=C", "-E", "UTF8"]
-        subprocess.run(initdb, check=True, stdout=subprocess.DEVNULL, cwd=self.folder, user=user)
+        if not any(data.iterdir()):
+            subprocess.run(
+                initdb, check=True, stdout=subprocess.DEVNULL, cwd=self.folder, user=user
+            )
         port = self.free_port()
         settings = {
             "listen_addresses": "127.0.0.1",
