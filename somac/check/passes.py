@@ -20,6 +20,7 @@ from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_checkers, check_custom, check_promises
 from .contracts.settings import check_settings
+from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
 from .contracts.verify_settings import check_verify_config
 from .effects.determinism import check_determinism
@@ -160,6 +161,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_invariants,
     check_enforced_rules,
     check_policies,
+    check_tenant,
     check_hidden_rows,
     check_settings,
     check_exposure,
@@ -220,7 +222,9 @@ class Checker:
         reported = [under_edition(d, program.edition) for d in reported]
         traps = (under_edition(d, program.edition) for d in unreported_traps(reported, context))
         in_steps = worded_in_steps(program, (*reported, *traps))
-        worded = (with_written_names(program, d) for d in in_steps)
+        worded = (
+            without_tenant_handlers(program, with_written_names(program, d)) for d in in_steps
+        )
         # A policy's copy of a helper repeats the helper's diagnostics.
         return tuple({(d.code, d.message, d.span): d for d in worded}.values())
 

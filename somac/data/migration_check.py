@@ -55,6 +55,8 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
         return background.timer_findings, background.loop_findings, layout.machine_findings
     if issubclass(kind, n.Policy):
         return (access.policy_findings,)
+    if issubclass(kind, n.Tenant):
+        return access.policy_findings, values.constraint_findings
     if issubclass(kind, n.DataRule):
         return (values.constraint_findings,)
     if issubclass(kind, n.Migration):

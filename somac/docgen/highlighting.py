@@ -16,7 +16,7 @@ from ..frontend.syntax.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTI
 _SOFT_KEYWORDS = (
     *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),
     *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "setting"),
-    *("revert", "backfill", "workflow", "step", "until", "undo", "abort"),
+    *("revert", "backfill", "workflow", "step", "until", "undo", "abort", "tenant"),
 )
 
 

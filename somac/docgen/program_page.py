@@ -69,6 +69,10 @@ def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator
     if slots:
         yield "### Memory"
         yield _table(("slot", "holds", "properties", "description"), slots)
+    for tenant in sections(cell, n.Tenant):
+        yield "### Tenant"
+        yield _comment(tenant)
+        yield f"```soma\n{tenant.span.text}\n```"
     flows = {flow.spec.name: flow for flow in program.workflows if flow.cell == cell.name}
     for machine in sections(cell, n.Machine):
         yield from _machine(machine, machines.index(machine), flows.get(machine.name))
@@ -141,7 +145,7 @@ def _types(program: Program) -> Iterator[str]:
 
 
 def _properties(slot: n.Slot) -> str:
-    return ", ".join(f"`{_source_text(prop)}`" for prop in slot.properties)
+    return ", ".join(f"`{_source_text(prop)}`" for prop in slot.all_properties)
 
 
 def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str]:

@@ -746,6 +746,10 @@ class Slot(Node):
     tenant: Property | None = field(default=None, repr=False)
     """Its `tenant(…)` or `no_tenant`, which loading takes out of `properties`."""
 
+    @property
+    def all_properties(self) -> tuple[Property, ...]:
+        return (*self.properties, self.tenant) if self.tenant else self.properties
+
 
 class Memory(Node):
     """A `memory` block. Its invariants apply to all of its slots."""

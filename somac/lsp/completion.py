@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from somart.core.values.scalars import SCALARS
 
-from ..check.storage.slot_properties import ADDED, BUILT_IN
+from ..check.storage.slot_properties import ADDED, BUILT_IN, OF_TENANT
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.catalogue.slot_operations import OPERATIONS
@@ -39,6 +39,7 @@ SECTIONS = {
     "every": "a periodic timer",
     "after": "a one-time timer or a state timeout",
     "policy": "who may read and write the rows of a slot",
+    "tenant": "the slot of the tenants, and the role of a caller in one",
     "migrate": "a numbered migration of its slots",
     "interior": "nested cells",
     "rule": "a property of its data, which `soma verify` checks",
@@ -133,7 +134,8 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
             return [CompletionCandidate(word, "property", what) for word, what in words.items()]
     if _PROPERTY.match(line) and _inside(before, "memory"):
         return [
-            CompletionCandidate(info.name, "property", info.promise) for info in (*BUILT_IN, *ADDED)
+            CompletionCandidate(info.name, "property", info.promise)
+            for info in (*BUILT_IN, *ADDED, *OF_TENANT)
         ]
     if _CONSTRAINT.search(line):
         return [CompletionCandidate(name, "property") for name in CONSTRAINTS]

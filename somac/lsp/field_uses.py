@@ -195,7 +195,7 @@ class FieldUses:
                 begin = value.span.end
 
     def _scan_properties(self, slot: n.Slot) -> None:
-        for argument in (a for one in slot.properties if one.name != "evict" for a in one.args):
+        for argument in (a for one in slot.all_properties if one.name != "evict" for a in one.args):
             self._scan_path(argument.span, self._declarations.type(slot.type).element)
 
     def _scan_target_fields(self, cell: n.Cell) -> None:

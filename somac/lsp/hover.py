@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from ..check.storage.query_costs import cost_of_call
-from ..check.storage.slot_properties import ADDED, BUILT_IN
+from ..check.storage.slot_properties import ADDED, BUILT_IN, OF_TENANT
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.syntax.comments import comment_above
@@ -41,7 +41,7 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
         entry = entries()[word]
         result = f"\n// {entry.result}" if entry.result else ""
         return f"{_code(entry.signature)}\n{entry.text}\n\n{_code(entry.example + result)}"
-    known = next((info for info in (*BUILT_IN, *ADDED) if info.name == word), None)
+    known = next((info for info in (*BUILT_IN, *ADDED, *OF_TENANT) if info.name == word), None)
     return "" if known is None else f"`{word}`: {known.promise}"
 
 
@@ -83,12 +83,12 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
 
 def _promises(program: Program, symbol: Symbol) -> list[str]:
     """Describe the guarantees of a slot's properties."""
-    infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED)}
+    infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED, *OF_TENANT)}
     slots = [x for cell, x in program.slots.get(symbol.name, ()) if cell.name == symbol.owner]
     return [
         f"- `{prop.name}`: {infos[prop.name]}"
         for slot in slots[:1]
-        for prop in slot.properties
+        for prop in slot.all_properties
         if infos.get(prop.name)
     ]
 

@@ -80,8 +80,10 @@ class _SymbolIndexer:
                     self._use_variant(node)
             self._use_signals(cell)
             self._use_slots(cell)
-        # The rule of a foreign key has no text of its own.
+        # The rules and policies of foreign keys and tenant fields have no text of their own.
         generated = {x.declaration.span for c in self.program.all_cells for x in foreign_keys(c)}
+        slots = (slot for cell in self.program.all_cells for slot in slots_of(cell).values())
+        generated.update(slot.tenant.span for slot in slots if slot.tenant)
         for body in self.resolution.bodies():
             if body.root.span not in generated:
                 self._index_body(body)
@@ -199,7 +201,10 @@ class _SymbolIndexer:
     def _use_slots(self, cell: n.Cell) -> None:
         """Index the slots that a cell's declarations name."""
         named = [(key.target, _last_word(key.declaration.args[0])) for key in foreign_keys(cell)]
-        for policy in sections(cell, n.Policy):
+        for tenant in sections(cell, n.Tenant):
+            key = handlers_of(cell)[tenant.role].params[-1].span
+            named.append((tenant.slot, Span(key.source, key.end, tenant.span.end)))
+        for policy in (policy for policy in sections(cell, n.Policy) if not policy.of_tenant):
             row = handlers_of(cell)[policy.handler].params[-1].span
             named.append((policy.slot, Span(row.source, row.end, policy.span.end)))
         for handler in handlers_of(cell).values():

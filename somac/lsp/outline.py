@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from ..frontend import nodes as n
 from ..frontend.declarations.absent_callers import written_name
 from ..frontend.declarations.migrations import conversions_of
+from ..frontend.declarations.tenant_slots import implied_handlers
 from ..frontend.linking.migration_files import without_migration_files
 from ..frontend.program import Program, handlers_of, sections, slots_of, stated_rules
 from ..frontend.source import Span
@@ -63,7 +64,8 @@ def _child_entries(cell: n.Cell, program: Program) -> tuple[OutlineEntry, ...]:
             yield OutlineEntry(machine.name, "machine", machine.span)
         conversions = {step.handler for _, step, _ in conversions_of(cell)}
         titles = {one.handler: f'policy "{one.name}"' for one in sections(cell, n.Policy)}
-        for handler in handlers_of(cell).values():
+        titles |= {tenant.role: f"tenant {tenant.slot}" for tenant in sections(cell, n.Tenant)}
+        for handler in _written_handlers(cell):
             if handler.name not in conversions and written_name(handler.name) == handler.name:
                 yield OutlineEntry(titles.get(handler.name, handler.name), "handler", handler.span)
         for rule in stated_rules(cell):
@@ -79,12 +81,17 @@ def _child_entries(cell: n.Cell, program: Program) -> tuple[OutlineEntry, ...]:
     return tuple(sorted((*others, *flows.values()), key=lambda entry: entry.span.start))
 
 
+def _written_handlers(cell: n.Cell) -> list[n.Handler]:
+    implied = implied_handlers(cell)
+    return [handler for name, handler in handlers_of(cell).items() if name not in implied]
+
+
 def code_lenses(program: Program) -> list[tuple[Span, str]]:
     """Return the code lenses: each handler's effects, and the query plan of each row read."""
     program = without_generated_code(program)
     done = [
         (handler.span, " · ".join(describe_effects(program, cell, handler)))
         for cell in program.live
-        for handler in handlers_of(cell).values()
+        for handler in _written_handlers(cell)
     ]
     return done + [(plan.location.span, plan.brief) for plan in plans(program)]

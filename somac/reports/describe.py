@@ -76,6 +76,7 @@ def _cell(cell: n.Cell, inner: frozenset[int]) -> dict[str, Any]:
             {"name": one.name, "slot": one.slot, "operations": list(operations_of(one))}
             for one in sections(cell, n.Policy)
         ],
+        "tenant": next((tenant.slot for tenant in sections(cell, n.Tenant)), None),
         "face": _face(cell),
         "kind": "agent" if cell.kind == "agent" else None,
     }
@@ -119,7 +120,7 @@ def _slot(slot: n.Slot, memory: n.Memory) -> dict[str, Any]:
     return {
         "name": slot.name,
         "type": type_text(slot.type),
-        "properties": [property_text(p) for p in slot.properties],
+        "properties": [property_text(p) for p in slot.all_properties],
         "invariants": [source_text(rule) for rule in memory.invariants],
     }
 

@@ -20,6 +20,7 @@ from ..plan.columns import is_spread
 from ..plan.descriptions import Extent, column_text, extent_of, selection_text
 from ..plan.pipelines import Pipeline, Run
 from ..plan.program_plans import Case, plans_of
+from ..resolve.access.tenants import tenant_code
 from ..resolve.annotations.unique_fields import unique_fields
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
@@ -58,6 +59,8 @@ def plans(program: Program) -> Iterator[QueryPlan]:
     """Yield a plan for each read of more than a single key."""
     planned = plans_of(program)
     for body, _, run in planned.runs:
+        if id(body.root) in tenant_code(program) and body.kind == "rule":  # as its foreign key
+            continue
         by_read: dict[int, list[Case]] = {}
         for case in planned.cases(run):
             by_read.setdefault(id(case.pipeline.read), []).append(case)
@@ -228,6 +231,7 @@ def _slot_indexes(program: Program, line: int | None) -> Iterator[str]:
                 rules = (
                     body.name
                     for body, part in enforced_parts(program)
+                    if id(body.root) not in tenant_code(program)
                     for read in part.reads
                     if referring.get(read) == index and read.parent and read.parent.member is slot
                 )

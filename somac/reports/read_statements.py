@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from ..frontend.program import Program
 from ..frontend.source import Span
+from ..resolve.access.tenants import tenant_code
 
 
 class StatementVerdict(NamedTuple):
@@ -43,6 +44,8 @@ def statement_verdicts(program: Program) -> Iterator[StatementVerdict]:
     code = straight_line_code(program)
     for routine, plan in code.plans.items():
         assert routine.handler is not None
+        if id(routine.source.root) in tenant_code(program):
+            continue
         reason, obstacle = (plan, "") if isinstance(plan, str) else ("", code.obstacle(routine))
         name = f"{routine.cell.name}.{routine.name}"
         yield StatementVerdict(routine.handler.span, name, reason, obstacle)

@@ -7,7 +7,7 @@
     "memory" "face" "scale" "rules" "runtime" "cost" "invariant" "initial" "guard" "effect"
     "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"
     "const" "setting" "test" "policy" "migrate" "convert" "into" "drop" "backfill"
-    "workflow" "step" "until" "undo" "abort"))
+    "workflow" "step" "until" "undo" "abort" "tenant"))
 
 (program (identifier) @keyword (#any-of? @keyword "type" "as"))
 (program (identifier) @keyword (#any-of? @keyword "type" "as"))

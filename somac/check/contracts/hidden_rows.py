@@ -1,4 +1,4 @@
-"""Reports the checks that a read policy switches off, because it hides the rows they look for."""
+"""Reports the checks and loops that a read policy switches off, because it hides their rows."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.access.absence_checks import absence_checks
 from ...resolve.access.defeated_checks import defeating_policy
-from ...resolve.access.policies import BYPASS, policies_of, restricting
+from ...resolve.access.partial_loops import partial_loops
+from ...resolve.access.policies import BYPASS, PER_USER, policies_of, restricting
 from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
@@ -24,6 +25,7 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
     if not (context.warns and policies_of(program)):
         return
     yield from _delayed_reads(context)
+    yield from _partial_loops(context)
     for check in absence_checks(program):
         node, name, slot = check.read.nodes[0], check.entry.name, check.read.slot.name
         if id(node) in reported or (policy := defeating_policy(program, check)) is None:
@@ -37,6 +39,23 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
             message = f"handler '{name}' passes this check of '{slot}' whenever {hides} the row"
             fix = f"let callers read the rows about them, or check in a helper with `[{BYPASS}]`"
         yield warning("W129", message, node, fix)
+
+
+def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
+    reported = set()
+    for entry, loop, policy, per_user in partial_loops(context.program):
+        if per_user or loop.span in reported:
+            continue
+        reported.add(loop.span)
+        message = (
+            f"in a call of '{entry.name}', this loop skips the rows of '{policy.slot.name}' that"
+            f' policy "{policy.node.name}" hides from the caller'
+        )
+        fix = (
+            f"read them in a helper with `[{BYPASS}]`, or add `{PER_USER}` to the handler if only"
+            " the caller's rows are meant"
+        )
+        yield warning("W134", message, loop, fix)
 
 
 def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:

@@ -11,6 +11,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, sections, slots_of
 from ...resolve.access.policies import ROWS, RowPolicy, followed_slot, has_public_rows, policies_of
+from ...resolve.access.tenants import tenant_of
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.scale_settings import is_shared_slot
 from ...resolve.code.effects import effects_of
@@ -36,7 +37,9 @@ def policy_errors(program: Program) -> Iterator[Diagnostic]:
         for cell in program.all_cells:
             own = [row_policy for row_policy in policies if row_policy.body.cell is cell]
             problems += [*_coverage(cell, own), *_machines(cell, own)]
-    yield from (error("E119", "invalid_policy", *problem) for problem in problems)
+    # All slots of a tenant share one condition.
+    distinct = {(message, node.span): (message, node, fix) for message, node, fix in problems}
+    yield from (error("E119", "invalid_policy", *problem) for problem in distinct.values())
     yield from audience_errors(program)
 
 
@@ -45,7 +48,10 @@ def _condition(program: Program, policy: RowPolicy) -> Problems:
         return is_shared_slot(program, cell, [prop.name for prop in slot.properties])
 
     effects, head = effects_of(program), f'invalid policy "{policy.node.name}"'
-    for one, _ in effects.reached(policy.body, Effect.IMPURE):
+    written = policy.body
+    if policy.node.of_tenant and (tenant := tenant_of(program)):
+        head, written = "invalid tenant", tenant.role
+    for one, _ in effects.reached(written, Effect.IMPURE):
         if one.effects & ~Effect.REPEATABLE:
             name = f"{one.slot[1].name}.{one.name}" if one.slot else one.name
             yield f"{head}: it uses `{name}`, but may only read", one.node, "do that in a handler"
@@ -53,8 +59,9 @@ def _condition(program: Program, policy: RowPolicy) -> Problems:
             problem = (
                 f"'{one.slot[1].name}' is shared between nodes, but '{policy.slot.name}' is not"
             )
-            yield f"{head}: {problem}", one.node, "store both slots in the same way"
-    for node in effects.resolution.nodes(policy.body):
+            place = policy.node if policy.node.of_tenant else one.node
+            yield f"{head}: {problem}", place, "store both slots in the same way"
+    for node in effects.resolution.nodes(written):
         match node:
             case n.Field(n.Name(target), field) if target == CALLER and field not in CALLER_FIELDS:
                 fix = f"use one of {', '.join(CALLER_FIELDS)}"

@@ -9,18 +9,21 @@ from dataclasses import replace
 from ...frontend import nodes as n
 from ...frontend.declarations.absent_callers import claim_name
 from ...frontend.declarations.foreign_keys import CASCADE, KEY, VALUE, ForeignKey, foreign_keys
-from ...frontend.declarations.policies import EXCEPT_CASCADE, READ
+from ...frontend.declarations.policies import ANY_CALLER, EXCEPT_CASCADE, READ
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import slots_of
+from ...frontend.program import Program, slots_of
 from ...frontend.text_edits import Edit
 from ...resolve.access.absence_checks import absence_checks
 from ...resolve.access.audiences import is_public_slot
 from ...resolve.access.defeated_checks import is_scoped_query
+from ...resolve.access.ignored_callers import ignored_callers
+from ...resolve.access.partial_loops import partial_loops
 from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.routes import is_published
 from ..context import CheckContext, advice, warning
+from .tenants import property_edit, unmarked_slots
 
 _POLICY_HEAD = re.compile(r'policy\s*"(?:[^"\\]|\\.)*"(\s*\[[\w\s,]*\w)?')
 
@@ -29,11 +32,14 @@ def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the gaps, if the program has any policy, and each needless `[per_user]`."""
     yield from _needless_annotations(context)
     if policies := policies_of(context.program):
+        unmarked = {id(slot) for _, slot, _ in unmarked_slots(context.program)}
         for cell in (cell for cell in context.program.all_cells if cell.kind != "test"):
-            yield from _open_slots(cell, policies)
+            yield from _open_slots(cell, policies, unmarked)
             for key in (key for key in foreign_keys(cell) if key.on_delete):
                 yield from _stricter_policies(context, key, policies)
         yield from _untyped_claims(context, policies)
+        if context.warns:
+            yield from _ignored_callers(context.program)
 
 
 def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
@@ -43,6 +49,7 @@ def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
         return
     scoped = (check for check in absence_checks(program) if is_scoped_query(program, check))
     used = {id(body.root) for check in scoped for body in check.per_user}
+    used.update(id(body.root) for loop in partial_loops(program) for body in loop.per_user)
     for body in annotated:
         if body.handler and id(body.root) not in used:
             message = (
@@ -52,14 +59,27 @@ def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
             yield advice("A107", message, body.handler, f"remove `{PER_USER}`")
 
 
-def _open_slots(cell: n.Cell, policies: list[RowPolicy]) -> Iterator[Diagnostic]:
+def _open_slots(
+    cell: n.Cell, policies: list[RowPolicy], unmarked: set[int]
+) -> Iterator[Diagnostic]:
     for slot in slots_of(cell).values():
+        if id(slot) in unmarked:  # naming its tenant field gives it a policy
+            continue
         if not (is_public_slot(slot) or any(policy.slot is slot for policy in policies)):
             message = f"slot '{slot.name}' has no policy, so only its handlers protect it"
             fix = f'add `policy "…" for row in {slot.name} {{ … }}`, or declare it `[{PUBLIC}]`'
-            last = slot.properties[-1] if slot.properties else slot.was
-            at, text = (last.span.end, f", {PUBLIC}") if last else (slot.span.end, f" [{PUBLIC}]")
-            yield replace(warning("W123", message, slot, fix), edits=(Edit(at, at, text),))
+            edits = (property_edit(slot, PUBLIC),)
+            yield replace(warning("W123", message, slot, fix), edits=edits)
+
+
+def _ignored_callers(program: Program) -> Iterator[Diagnostic]:
+    for policy, slot in ignored_callers(program):
+        message = (
+            f"policy \"{policy.node.name}\" looks up '{slot.name}' without using `caller`: a policy"
+            " sees all rows, so that test is the same for every user"
+        )
+        fix = f"test `caller.user` there, or add `{ANY_CALLER}` to the policy's annotations"
+        yield warning("W128", message, policy.node, fix)
 
 
 # --- cascades -------------------------------------------------------------------------------------
@@ -171,8 +191,9 @@ def _untyped_claims(context: CheckContext, policies: list[RowPolicy]) -> Iterato
                 if claim_name(claim) and kind in ("Int", "String", "Bool"):
                     types[claim_name(claim)] = kind
         fields = ", ".join(f"{name}: {kind}" for name, kind in types.items()) or "…"
+        reader = "the tenant" if policy.node.of_tenant else f'policy "{policy.node.name}"'
         message = (
-            f'policy "{policy.node.name}" reads claims that have no declared type: one with a wrong'
+            f"{reader} reads claims that have no declared type: one with a wrong"
             " name or type denies every row"
         )
         yield warning("W125", message, first, f"declare `cell type Claims {{ {fields} }}`")

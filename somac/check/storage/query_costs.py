@@ -18,6 +18,7 @@ from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.verdicts import Cause, Cost, Growth, Verdict
 from ...resolve.access.policies import policies_of
+from ...resolve.access.tenants import tenant_code
 from ...resolve.annotations.routes import START_HOOKS, is_published, is_server_hook
 from ...resolve.annotations.scale_settings import BOUNDED, SCAN
 from ...resolve.code.bodies import Body
@@ -67,6 +68,7 @@ def cost_verdicts(program: Program) -> list[Verdict]:
     """Return the verdicts of the timers and handlers, except the helpers that are inlined."""
     costs = costs_of(program)
     policies = {id(one.body.root) for one in policies_of(program)}  # counted where they apply
+    policies |= tenant_code(program)
     specs = [flow.spec for flow in program.workflows]
     jobs = {name for spec in specs for name in spec.handlers.values()}
     jobs |= {name for spec in specs for step in spec.steps for name in step.handlers.values()}

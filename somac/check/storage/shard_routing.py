@@ -19,6 +19,7 @@ from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, sections
 from ...frontend.source import Span
 from ...resolve.access.policies import followed_slot, policies_at, policies_of
+from ...resolve.access.tenants import tenant_code
 from ...resolve.annotations.scale_settings import (
     REFERENCE,
     is_shared,
@@ -193,7 +194,7 @@ class _Analysis:
         self.routings = tuple(
             _Summary((*self._on_entry(body), *self.summaries[key].accesses.values())).routing(body)
             for key, body in self.bodies.items()
-            if body.is_entry
+            if body.is_entry and key not in tenant_code(program)
         )
 
     # --- Calls ------------------------------------------------------------------------------------

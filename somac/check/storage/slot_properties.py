@@ -11,6 +11,7 @@ from ...frontend import nodes as n
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.spelling import misspelt, nearest
 from ...frontend.declarations.foreign_keys import ARROW, REFERENCES
+from ...frontend.declarations.tenant_slots import NO_TENANT
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, per_program, sections
@@ -111,6 +112,14 @@ ADDED: tuple[PropertyInfo, ...] = (
 They are never suggested for a misspelling and are not in the list of registered properties.
 """
 
+OF_TENANT: tuple[PropertyInfo, ...] = (
+    PropertyInfo(
+        n.TENANT, parameterised=True, promise="each row belongs to the tenant in this field"
+    ),
+    PropertyInfo(NO_TENANT, promise="its rows belong to no tenant"),
+)
+"""Properties that only a program with a tenant has. Loading checks them."""
+
 
 @dataclass(frozen=True)
 class PropertyTable:
@@ -202,6 +211,10 @@ def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
             found = wrong_value(prop, slot.name) if ours else None
             if found is not None:
                 yield found
+        elif prop.name == n.TENANT:  # with a declaration, loading has taken it out
+            message = f"`tenant` does not protect '{slot.name}': the program declares no tenant"
+            fix = "write `tenant org in orgs { … }` in the cell whose slot holds the tenants"
+            yield Diagnostic("W101", Severity.WARNING, message, prop.span, fix=fix)
         elif near := misspelt(prop.name, table.by_name.keys() - {info.name for info in ADDED}):
             yield misspelt_property(prop.name, near, f"'{slot.name}'", prop)
         else:

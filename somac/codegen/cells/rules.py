@@ -9,7 +9,6 @@ from typing import Any
 
 from somart.core.model.policy_spec import PolicySpec
 from somart.core.model.rule_spec import (
-    BY_KEY,
     FIXED_TENANT,
     FOREIGN_KEY,
     INVARIANT,
@@ -73,8 +72,6 @@ class RuleLowering:
                 found = rule_parts(self._program, routine.source)
                 parts = tuple(self._part(routine, one, rule.enforced) for one in found)
                 kind = _kind_of(rule)
-                if kind == TENANT_REFERENCE:
-                    parts = tuple(map(_ignoring_writes_of_parents, parts))
                 spec = RuleSpec(kind, rule.name, self._digest(routine), parts, rule.enforced)
                 yield spec._replace(
                     cascades=CASCADE in rule.annotations, sets_null=SET_NULL in rule.annotations
@@ -203,12 +200,3 @@ def _kind_of(rule: n.DataRule) -> str:
     if rule.of_tenant:
         return FIXED_TENANT if rule.of_changes else TENANT_REFERENCE
     return FOREIGN_KEY if REFERENCES in rule.annotations else RULE
-
-
-def _ignoring_writes_of_parents(part: RulePart) -> RulePart:
-    """A new key has no children yet and a stored one keeps its tenant, so none needs a check."""
-    reads = (
-        read._replace(needs_row=True) if read.parent is not None and read.rows == BY_KEY else read
-        for read in part.reads
-    )
-    return part._replace(reads=tuple(reads))

@@ -22,7 +22,9 @@ READ = "read"
 WRITES = ("insert", "update", "delete")
 EXCEPT_CASCADE = "except_cascade"
 """The annotation that accepts that a cascade deletes rows which the policy would protect."""
-_MARKS = (READ, "write", *WRITES, "public", "proved", EXCEPT_CASCADE)
+ANY_CALLER = "any_caller"
+"""The annotation that accepts a lookup whose result is the same for all callers."""
+_MARKS = (READ, "write", *WRITES, "public", "proved", EXCEPT_CASCADE, ANY_CALLER)
 
 
 def operations_of(policy: n.Policy) -> tuple[str, ...]:

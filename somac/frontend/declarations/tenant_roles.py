@@ -17,13 +17,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from .. import nodes as n
-from ..ast_walk import rewrite, walk
+from ..ast_walk import bound_names, rewrite, walk
 from ..base.spelling import nearest
 from ..diagnostics import Diagnostic, Severity
 from ..expansion.builtin_types import tuple_key
 from ..program import LIVE_KINDS, Program, handlers_of, sections, slots_of
 from ..source import Span
 from .absent_callers import called_handler
+from .foreign_keys import VALUE, InvalidReference, type_at
 from .policies import CALLER, caller_param, condition_param, unused_handler_name
 
 _BOOL_OPERATORS = ("==", "!=", "<", "<=", ">", ">=", "&&", "||")
@@ -66,7 +67,7 @@ def with_membership_test(program: Program) -> Program:
     for cell, tenant in tenant_declarations(program):
         role = rewrite(handlers_of(cell)[tenant.role], replace)  # nodes are told apart by identity
         name = unused_handler_name(cell, "_tenant_has_member")
-        body = _MembershipTest(program, cell, tenant.generated_span).of_body(role.body)
+        body = _MembershipTest(program, cell, role.body, tenant.generated_span).block()
         result = n.TypeRef("Bool", span=tenant.generated_span)
         test = replace(role, name=name, body=body, returns=result)
         program = _with_sections(program, cell, replace(tenant, test=name), test)
@@ -107,13 +108,15 @@ def _errors(program: Program, declarations: list[tuple[n.Cell, n.Tenant]]) -> It
 class _MembershipTest:
     """Rewrites code that returns a role into code that returns whether there is one."""
 
-    def __init__(self, program: Program, cell: n.Cell, span: Span) -> None:
+    def __init__(self, program: Program, cell: n.Cell, body: n.Block, span: Span) -> None:
         self._program = program
         self._cell = cell
         self._span = span
+        self._body = body
+        self._variables = {name for node in walk(body) for name in bound_names(node)}
 
-    def of_body(self, body: n.Block) -> n.Block:
-        own = walk(body, lambda node: not isinstance(node, n.Lambda))
+    def block(self) -> n.Block:
+        own = walk(self._body, lambda node: not isinstance(node, n.Lambda))
         returns = {node.span for node in own if isinstance(node, n.Return)}
 
         def tested(node: n.Node) -> n.Node:
@@ -121,7 +124,7 @@ class _MembershipTest:
                 return replace(node, value=self._of_value(node.value))
             return node
 
-        return self._of_block(rewrite(body, tested))
+        return self._of_block(rewrite(self._body, tested))
 
     def _of_block(self, block: n.Block) -> n.Block:
         last: n.Stmt
@@ -149,8 +152,32 @@ class _MembershipTest:
             return self._false()
         if self._is_bool(value):
             return value
+        if lookup := self._membership(value):
+            return replace(lookup, name="has")
         arms = (rewrite(arm, lambda node: replace(node, span=self._span)) for arm in _ROLE_ARMS)
         return n.Match(value, tuple(arms), sugar=True, span=self._span)
+
+    def _membership(self, value: n.Expr) -> n.Method | None:
+        """Return the lookup in `slot[key]` or `slot[key]?.field`, if every row has a role there."""
+        path = VALUE
+        match value:
+            case n.Match(row, (_, n.Arm(body=n.Field(n.Name(), field))), sugar=True):
+                value, path = row, field
+        match value:
+            case n.Method(n.Name(name), "get", (_,)) if name not in self._variables:
+                own = slots_of(self._cell).get(name)
+                slots = [own] if own else [x for _, x in self._program.slots_for(self._cell, name)]
+                return value if slots and self._always_has_role(slots[0], path) else None
+        return None
+
+    def _always_has_role(self, slot: n.Slot, path: str) -> bool:
+        if len(slot.type.args) != 2:
+            return False
+        try:
+            role = type_at(self._program, slot, path)
+        except InvalidReference:
+            return False  # the type checker reports the field
+        return not role.optional and (role.name == "String" or role.name in self._program.sums)
 
     def _false(self) -> n.Bool:
         return n.Bool(False, span=self._span)

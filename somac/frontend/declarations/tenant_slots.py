@@ -48,6 +48,12 @@ def has_members_policy(slot: n.Slot) -> bool:
     return tenant_path(slot) is not None and CUSTOM_POLICIES not in _words(slot)[1:]
 
 
+def implied_handlers(cell: n.Cell) -> set[str]:
+    """Return the names of the handlers that a tenant adds, and that have no text of their own."""
+    policies = {policy.handler for policy in sections(cell, n.Policy) if policy.of_tenant}
+    return policies.union(tenant.test for tenant in sections(cell, n.Tenant))
+
+
 def _words(slot: n.Slot) -> list[str]:
     args = slot.tenant.args if slot.tenant else ()
     return [arg.value if isinstance(arg, n.Str) else arg.span.text for arg in args]

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import cast
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children
+from ...frontend.ast_walk import children, walk
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program, bare_name
 from ..annotations.access_control import ROLE, names_of
@@ -46,12 +46,26 @@ def defeating_policy(program: Program, check: AbsenceCheck) -> RowPolicy | None:
         return next((policy for policy in policies if not policy.is_public), None)
     if not check.is_certain or check.read.is_stored or is_scoped_query(program, check):
         return None
+    if _is_row_of_run(program, check.read):
+        return None
     facts = [{frozenset[str]()}, *_established(program, check)]
     for policy in policies:
         grounds = _of_policy(program, policy)
         if not any(all(_admits(grounds, check.read, x) for x in fact) for fact in facts):
             return policy
     return None
+
+
+def _is_row_of_run(program: Program, read: HiddenRead) -> bool:
+    """Return whether a workflow reads its own row, to which a run keeps the right."""
+    lookups = (
+        node
+        for flow in program.workflows
+        if flow.kept == read.slot.name
+        for node in walk(flow.node)
+        if isinstance(node, n.Method) and node.args == (n.Name(flow.node.params[0].name),)
+    )
+    return {node.span for node in read.nodes} <= {node.span for node in lookups}
 
 
 def admits_any_user(program: Program, policy: RowPolicy) -> bool:

@@ -20,7 +20,7 @@ from .audiences import named_slot
 BYPASS = "bypass_policies"
 """The annotation of a handler that runs as the system, with all that it calls."""
 PER_USER = "per_user"
-"""The annotation of a handler whose checks are meant to see only the caller's rows."""
+"""The annotation of a handler whose checks and loops are meant to see only the caller's rows."""
 ROWS = "rows"
 """The property of a state machine that names the slot whose policies its entities follow."""
 _OWNED = Effect.READ_JOBS | Effect.WRITE_JOBS | Effect.STREAM | Effect.EMIT | Effect.PUBLISH

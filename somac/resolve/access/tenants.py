@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.declarations.tenant_roles import tenant_declarations
-from ...frontend.declarations.tenant_slots import tenant_path
-from ...frontend.program import Program, handlers_of, per_program, slots_of
+from ...frontend.declarations.tenant_slots import implied_handlers, tenant_path
+from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
 from ..code.bodies import Body, handler_body
 
 
@@ -36,3 +36,15 @@ def tenant_of(program: Program) -> Tenant | None:
         test = handler_body(cell, handlers_of(cell)[node.test])
         return Tenant(node, slots_of(cell)[node.slot], role, test)
     return None
+
+
+@per_program
+def tenant_code(program: Program) -> frozenset[int]:
+    """Return the ids of the roots of the bodies that a tenant adds, which reports leave out."""
+    if (tenant := tenant_of(program)) is None:
+        return frozenset()
+    roots = [tenant.role.root]
+    for cell in program.all_cells:
+        roots += (handlers_of(cell)[name].body for name in implied_handlers(cell))
+        roots += (rule.value for rule in sections(cell, n.DataRule) if rule.of_tenant)
+    return frozenset(map(id, roots))

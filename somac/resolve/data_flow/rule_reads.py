@@ -167,6 +167,10 @@ def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     for read in found.reads:
         is_test = id(read.node) in decisive and effects_of(program).at(body, read.node)
         read.needs_row = bool(is_test and is_test.name == "has")
+    if any(rule.of_tenant and rule.value is body.root for rule in enforced_rules(body.cell)):
+        # A new key has no children yet, and a stored one keeps its tenant.
+        for read in found.reads:
+            read.needs_row = read.parent is not None and read.field is None
     if is_about_changes(body):
         found.over = n.CHANGES
         for read in found.reads[1:]:

@@ -69,10 +69,15 @@ SUBJECTS = {
         "tickets[id]",
         {
             policy("a ticket is"): 'policy "p" [public] for t in tickets'
-            " { t.author == caller.user || t.assignee == caller.user }"
+            " { t.author == caller.user || t.assignee == caller.user }",
+            r"tenant\(org\)": "tenant(org, custom_policies)",
         },
         {r"(?=members.set\(\(org, user)": 'require !Users.is_superuser(user) else 409 "staff"\n'},
-        {policy("members see each"): "", policy("owners manage"): "", r".*their own role.*": ""}
+        {
+            r"tenant\(_key\[0\]\)": "no_tenant",
+            policy("owners manage"): "",
+            r".*their own role.*": "",
+        }
         | {r"let seats = by_id\(org\).seats": "let seats = FREE_SEATS"},
     ),
 }

@@ -53,6 +53,10 @@ def test_a_rare_law_holds_across_all_interruptions(law):
     assert_holds(first_trial([law, "moved_cell", *INTERRUPTIONS], "drawn_ids", "jobs"))
 
 
+def test_a_tenant_may_be_in_another_file_and_its_data_may_move():
+    assert_holds(first_trial([*REWRITES, "export_import"], "tenants"))
+
+
 def test_a_waiting_run_may_hold_a_type_that_has_a_namesake():
     assert_holds(LawTrial(1798861659, ["namesakes"]))
 

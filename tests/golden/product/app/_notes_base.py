@@ -48,7 +48,7 @@ class _NotesBase(Cell):
             fields=("org",),
             of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("109249cb4d3c",)),
+            clauses=(("user",), ("0a4fc04f662b",)),
         ),
         PolicySpec(
             "authors and admins change a note",

@@ -51,7 +51,7 @@ class _OrgsBase(Cell):
             fields=(),
             of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("a0b35af21a3d",)),
+            clauses=(("user",), ("3cbeaf0cadd7",)),
         ),
         PolicySpec(
             "admins change an organisation",
@@ -751,18 +751,7 @@ class _OrgsBase(Cell):
     @handler("_tenant_has_member", "caller: Request", "org: Int", returns="Bool")
     async def _tenant_has_member(self: Orgs, caller: Value, org: int) -> bool:
         """on _tenant_has_member(caller: Request, org: Int) — orgs.cell:33"""
-        _value: Value
-        _subject: Value = await self.members.get([org, ops.entry(caller, "user")])
-        if _subject is None:
-            _value = None
-        else:
-            the_value = _subject
-            _value = the_value["role"]
-        _subject_2: Value = _value
-        if _subject_2 is None or _subject_2 is False:
-            return False
-        else:
-            return True
+        return ops.typed(await self.members.has([org, ops.entry(caller, "user")]))
 
     @handler("_policy_0_orgs", "caller: Request", "_own_key: Int", "_own_row: Org", returns="Bool")
     async def _policy_0_orgs(self: Orgs, caller: Value, _own_key: int, _own_row: Org) -> bool:
@@ -830,18 +819,7 @@ class _OrgsBase(Cell):
     def soma_straight__tenant_has_member(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, org: Value
     ) -> Value:
-        _value: Value
-        _subject: Value = soma_rows[self.members].get([org, ops.entry(caller, "user")])
-        if _subject is None:
-            _value = None
-        else:
-            the_value = _subject
-            _value = the_value["role"]
-        _subject_2: Value = _value
-        if _subject_2 is None or _subject_2 is False:
-            return False
-        else:
-            return True
+        return soma_rows[self.members].has([org, ops.entry(caller, "user")])
 
     def soma_straight__policy_0_orgs(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, _own_key: Value, _own_row: Value
@@ -991,7 +969,7 @@ class _OrgsBase(Cell):
     def soma_keys__tenant_has_member(
         self: Orgs, soma_keys: read_ahead.KeyCollector, caller: Value = None, org: Value = None
     ) -> None:
-        soma_keys.row(self.members, [org, ops.entry(caller, "user")])
+        soma_keys.key(self.members, [org, ops.entry(caller, "user")])
 
     def soma_keys__policy_0_orgs(
         self: Orgs,

@@ -656,3 +656,30 @@ def visits(program, rng):
     body = 'return [«visits.len», ends_with(req.url, "/visit?next={next}"), redirect(next, "/")]'
     program.add_route("GET visit", {**REQUEST, "next": "String"}, body, access="public", weight=0)
     program.last_calls += [Call("GET", f"/visit?next={to}") for to in ("/a", "//a.test")]
+
+
+@construct(share=0.5)
+def tenants(program, rng):
+    """Teams whose chores refer to each other. Calls also try to move a chore to another team."""
+    if "policies" not in program.traits:  # the other constructs would lack their audiences
+        program.traits.discard("tenants")
+        return
+    kind = rng.choice(["Int", "String"])
+    role = rng.choice(["seats[(team, caller.user)]", "seats.has((team, caller.user))"])
+    program.declarations.append(f"cell type Chore {{ team: {kind}, parent: Int? }}")
+    program.add_slot("teams", f"Map<{kind}, Int>", cell="Teams")
+    program.add_slot("seats", f"Map<({kind}, String), String>", "tenant(_key[0])", cell="Teams")
+    program.add_slot("chores", "Map<Int, Chore>", "tenant(team)", "references(parent -> chores)")
+    program.add_section(
+        f"""tenant team in teams {{ {role} }}
+        policy "teams are founded" [write] for size in teams {{ false }}
+        policy "seats are given" [write] for seat in seats {{ false }}""",
+        cell="Teams",
+    )
+    program.samples |= {"team": program.samples[kind][:2], "chore": [1, 2, 3]}
+    body = "chores.set(chore, { team, parent: «first(chores.keys)» })\nchores.values"
+    program.add_route("PUT set_chore", {"team": kind, "chore": "Int"}, body, weight=4)
+    body = 'teams.set(team, items.len)\nseats.set((team, req.user), "owner")'
+    options = {"access": "user, bypass_policies", "cell": "Teams"}
+    program.add_route("PUT found_team", {**REQUEST, "team": kind}, body, **options)
+    program.add_route("GET team_rows", {}, "return [«teams.keys», «chores.values»]")

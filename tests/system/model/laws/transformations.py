@@ -116,7 +116,15 @@ def strong_scale(deployment, rng):
 
 @law(
     0.7,
-    excludes=("rules", "unique", "foreign_keys", "field_references", "workflows", "strong_scale"),
+    excludes=(
+        "rules",
+        "unique",
+        "foreign_keys",
+        "field_references",
+        "tenants",
+        "workflows",
+        "strong_scale",
+    ),
 )
 def weak_scale(deployment, rng):
     _add_scale(deployment.program, rng.choice(["eventual", "causal"]))

@@ -1,0 +1,118 @@
+"""Checks a tenant's role, the slots that decide it, and those that omit their tenant field."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.foreign_keys import KEY, fields_of, foreign_keys, type_at
+from ...frontend.declarations.policies import WRITES
+from ...frontend.declarations.tenant_roles import tenant_error
+from ...frontend.declarations.tenant_slots import CUSTOM_POLICIES, NO_TENANT, has_members_policy
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, slots_of
+from ...frontend.syntax.printer import type_text
+from ...frontend.text_edits import Edit
+from ...resolve.access.audiences import is_public_slot
+from ...resolve.access.policies import is_protected, policies_of
+from ...resolve.access.tenants import Tenant, tenant_of
+from ..context import CheckContext, warning
+
+_ROLE_KINDS = ("Variant", "String", "Bool", "Unit", "Any", "Never")
+
+
+def check_tenant(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check the program's tenant, if it has one."""
+    if tenant := tenant_of(context.program):
+        yield from _role_errors(context, tenant)
+        yield from _open_grants(context, tenant)
+        yield from (_unmarked_slot(*unmarked) for unmarked in unmarked_slots(context.program))
+
+
+def without_tenant_handlers(program: Program, diagnostic: Diagnostic) -> Diagnostic:
+    """Return a diagnostic that names the declaration in place of the handlers that it became."""
+    if (tenant := tenant_of(program)) is None:
+        return diagnostic
+    names = re.compile(rf"(handler )?['`]?(\w+\.)?({tenant.role.name}|{tenant.test.name})['`]?")
+    worded = partial(names.sub, "the tenant declaration")
+    fix = diagnostic.fix and worded(diagnostic.fix)
+    return replace(diagnostic, message=worded(diagnostic.message), fix=fix)
+
+
+def _role_errors(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
+    role, nodes = context.types.result(tenant.role), context.resolution.nodes(tenant.role)
+    caller, key = tenant.role.params
+    if unused := [name for name in (caller, key) if n.Name(name) not in nodes]:
+        problem = f"the role does not depend on `{unused[0]}`, so it isolates nothing"
+        fix = f"write a lookup such as `members[({key}, caller.user)]`, or compare a claim"
+        yield tenant_error(tenant.node, problem, fix)
+    elif any(option.kind not in _ROLE_KINDS for option in role.options):
+        problem = f"a role is a variant, a String or a Bool, but this is {role}"
+        yield tenant_error(
+            tenant.role.root, problem, "select a field such as `?.role`, or use `has`"
+        )
+
+
+def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
+    """Report the tenants and the memberships that every member could write."""
+    reads = context.effects.reached(tenant.role, Effect.READ_SLOT)
+    deciding = [tenant.slot, *(read.slot[1] for read, _ in reads if read.slot)]
+    stated = [policy for policy in policies_of(context.program) if not policy.node.of_tenant]
+    for slot in filter(has_members_policy, {id(slot): slot for slot in deciding}.values()):
+        covered = {name for policy in stated if policy.slot is slot for name in policy.operations}
+        needed = ("insert",) if slot.type.name == "List" else WRITES
+        if missing := ", ".join(name for name in needed if name not in covered):
+            content = "the tenants" if slot is tenant.slot else "their roles"
+            problem = f"every member could write '{slot.name}', which holds {content}"
+            fix = f'say who may: `policy "…" [{missing}] for row in {slot.name} {{ … }}`'
+            yield tenant_error(slot, problem, fix)
+
+
+def unmarked_slots(program: Program) -> Iterator[tuple[n.Cell, n.Slot, str]]:
+    """Yield the slots that should name their tenant field, each with the path of that field."""
+    if (tenant := tenant_of(program)) is None:
+        return
+    cells = (cell for cell in program.all_cells if cell.kind != "test")
+    slots = [(cell, slot) for cell in cells for slot in slots_of(cell).values()]
+    paths = (tenant.field_of(slot) or KEY for _, slot in slots)
+    usual = {tenant.role.params[1], *(path for path in paths if fields_of(path))}
+    for cell, slot in slots:
+        if slot.tenant or program.is_generated(slot.name):
+            continue
+        if path := next(_tenant_paths(program, tenant, cell, slot, usual), None):
+            yield cell, slot, path
+
+
+def _tenant_paths(
+    program: Program, tenant: Tenant, cell: n.Cell, slot: n.Slot, usual: set[str]
+) -> Iterator[str]:
+    """Yield the paths at which every row of a slot evidently has a tenant."""
+    keys = (key for key in foreign_keys(cell) if key.slot is slot and not key.target_field)
+    paths = [key.path for key in keys if key.parent(program) is tenant.slot]
+    record = program.records.get(slot.type.args[-1].name) if slot.type.args else None
+    if record:
+        paths += (field.name for field in record.fields if field.name in usual)
+    expected = type_text(tenant.slot.type.args[0])
+    return (path for path in paths if type_text(type_at(program, slot, path)) == expected)
+
+
+def _unmarked_slot(cell: n.Cell, slot: n.Slot, path: str) -> Diagnostic:
+    message = f"slot '{slot.name}' has a tenant in `{path}`, but nothing keeps its rows within it"
+    accept = f"or add `{NO_TENANT}` if its rows belong to no tenant"
+    if is_public_slot(slot):
+        return warning("W127", message, slot, f"replace `public` by `tenant({path})`, {accept}")
+    # Its policies may admit outsiders on purpose, which an automatic fix must not end.
+    args = f"{path}, {CUSTOM_POLICIES}" if is_protected(cell, slot.name) else path
+    reported = warning("W127", message, slot, f"add `tenant({args})`, {accept}")
+    return replace(reported, edits=(property_edit(slot, f"tenant({args})"),))
+
+
+def property_edit(slot: n.Slot, text: str) -> Edit:
+    """Return the edit that gives a slot another property."""
+    last = slot.properties[-1] if slot.properties else slot.tenant or slot.was
+    at, added = (last.span.end, f", {text}") if last else (slot.span.end, f" [{text}]")
+    return Edit(at, at, added)
