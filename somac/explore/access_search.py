@@ -2,7 +2,8 @@
 
 Two strategies share the budget. Random walks try each call as several users and as a stranger, and
 concentrate on *suspects*: the handlers in which static analysis sees a possible fault. A guard
-search (`access_paths.py`) reaches the paths that random calls miss.
+search (`access_paths.py`) reaches the paths that random calls miss. Both continue from the states
+of the tests, in which a few chosen calls come first (`access_probes.py`).
 
 A typical result: `a` creates a team, and the stranger calls `join(team)` and can then read its
 rows.
@@ -10,9 +11,10 @@ rows.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial
@@ -31,20 +33,30 @@ from ..resolve.access.policy_gaps import PolicyGaps
 from .counterexamples.confirmation import Confirmation, unconfirmed_sentence
 from .explorer import ProgramExplorer
 from .inputs.field_sampler import FieldSampler
-from .model.access_faults import HIDDEN_ROW, SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
+from .inputs.scenario_traces import traces_with_test_data
+from .model.access_faults import (
+    HIDDEN_ROW,
+    SECRET_NUMBERS,
+    SECRET_TEXT,
+    Fault,
+    FaultDetector,
+    is_planted,
+)
 from .model.access_model import AccessModel, AccessStep, Call
 from .model.actions import EntryPoint, tested_roles
-from .model.program_state import State
+from .model.caller_knowledge import rows_of_test
+from .model.program_state import ModelWorld, State
 from .model.slicing import Slicer
-from .model.trace_runner import NodeModel
+from .model.trace_runner import NodeModel, Trace
 from .model.trace_step import TraceEvent
 from .searches.access_paths import AccessPaths
+from .searches.access_probes import AccessProbes
 from .searches.search import SearchBudget
 from .searches.search_schedule import ONE_NODE
 
 USERS = ("a", "b", "c")
-STRANGER = "eve"
-"""A user without roles, whom no other user has reason to name."""
+STRANGERS = ("eve", "mallory", "trudy", "stranger")
+"""Names for a user without roles, whom no other user names. The tests may use some of them."""
 STEPS_MAX = 14
 """Maximum number of steps that one random walk adds to its trace."""
 TRIES_PER_WALK = 40
@@ -61,6 +73,8 @@ OVERWRITES = 0.4
 """The probability of keeping a step that adds no row."""
 VARIANTS = 6
 """How many variations of each call of a suspect are tried."""
+PROBES = 4
+"""How many calls of a suspect are tried on a new row of a slot that it exposes."""
 SECRETS = 0.6
 """The share of the walks that store recognizable values, if data may leak."""
 _FOREIGN_NUMBER = 61
@@ -72,10 +86,14 @@ SECONDS_AFTER_VIOLATION = 0.25
 
 
 class PolicyCounterexample(NamedTuple):
-    """Steps from an empty store, of which the last one shows `fault`."""
+    """Steps from an empty store or a test's data, of which the last one shows `fault`."""
 
     calls: tuple[Call, ...]
     fault: Fault
+
+    @property
+    def starts_from_test(self) -> bool:
+        return self.calls[0].event.is_test_data
 
 
 class AccessResults(NamedTuple):
@@ -98,8 +116,12 @@ def find_faults(
     budget: SearchBudget,
 ) -> AccessResults:
     """Search for calls that pass one of the `checks` wrongly, or use one of the `gaps`."""
-    with _started(program, manifest) as node:
-        search = _Search(program, node, checks, gaps)
+    with (
+        closing(ProgramExplorer(program, manifest)) as explorer,
+        explorer.model(ONE_NODE, ()) as node,
+    ):
+        tests = list(traces_with_test_data(node, explorer.props.all))
+        search = _Search(program, node, checks, gaps, tests)
         search.run(budget)
         budget.monitor.timed_out |= node.world.meter.timed_out
         runtime = Confirmation(program, manifest, node)
@@ -108,17 +130,9 @@ def find_faults(
             _confirmed(example, runtime, access) for example in search.counterexamples.values()
         ]
     idle = sorted({entry.info.name for entry in search.idle})
-    return AccessResults(sorted(examples, key=_rank), idle)
-
-
-@contextmanager
-def _started(program: Program, manifest: Manifest) -> Iterator[NodeModel]:
-    """Start a program on one model node, and shut it down after the block."""
-    with (
-        closing(ProgramExplorer(program, manifest)) as explorer,
-        explorer.model(ONE_NODE, ()) as node,
-    ):
-        yield node
+    return AccessResults(
+        sorted(examples, key=_rank), idle, [slot for _, slot in search.probes.unreached()]
+    )
 
 
 def _confirmed(
@@ -132,11 +146,18 @@ def _confirmed(
     return PolicyCounterexample(calls, fault)
 
 
-def _rank(example: PolicyCounterexample) -> tuple[bool, bool, bool, int]:
-    """Return a sort key: violations first, then signed-in callers, two users, and short traces."""
+def _rank(example: PolicyCounterexample) -> tuple[bool, bool, bool, bool, int]:
+    """Return a sort key: violations, signed-in callers, no test data, two users, short traces."""
     users = [call.caller.user for call in example.calls]
-    is_alone = len(set(users) - {None}) < 2
-    return not example.fault.is_violation, users[-1] is None, is_alone, len(users)
+    is_alone = len(set(users) - {None}) < 2 and not example.starts_from_test
+    is_warning = not example.fault.is_violation
+    return is_warning, users[-1] is None, example.starts_from_test, is_alone, len(users)
+
+
+def _stranger_name(world: ModelWorld) -> str:
+    """Return a name that occurs in no row and for no user of the tests."""
+    used = repr([*world.test_users, *((row.key, row.entry.value) for row in world.facts)])
+    return next((name for name in STRANGERS if not re.search(rf"\b{name}\b", used)), STRANGERS[-1])
 
 
 class Focus(NamedTuple):
@@ -165,6 +186,7 @@ class _Search:
         node: NodeModel,
         checks: Sequence[AbsenceCheck],
         gaps: PolicyGaps,
+        tests: Sequence[Trace],
     ) -> None:
         actions = self._actions = node.actions
         self._world = node.world
@@ -180,22 +202,39 @@ class _Search:
         )
         self._entries = [*actions.entry_points, *readers]
         self._paths = AccessPaths(node, self._model, Random(0))
-        self._focuses = _in_turns(list(self._suspects(Slicer(program), checks)), checks)
+        slicer = Slicer(program)
+        self._focuses = _in_turns(list(self._suspects(slicer, checks)), checks)
         self._traces: list[list[AccessStep]] = []
         """The earlier walks, each up to the first change by one of the handlers."""
         self._roles = sorted(set(tested_roles(program)))
         self._claims = [self._world.claims_of(user) for user in USERS]
-        claims = self._world.claims_of(STRANGER)
+        stranger = _stranger_name(self._world)
+        claims = self._world.claims_of(stranger)
         foreign = {name: _FOREIGN_NUMBER for name, value in claims.items() if type(value) is int}
-        self._stranger = Identity(STRANGER, (), claims | foreign)
+        self._stranger = Identity(stranger, (), claims | foreign)
         self._users: dict[str | None, Any] = {}
         """The claims of each user in the current trace."""
         self._never_chosen = set(actions.entry_points)
         """The handlers of which no walk has chosen a call that changes the state."""
         self._committed: set[EntryPoint] = set()
         """The handlers with which the guard search has changed the state."""
-        self.counterexamples: dict[tuple[str, int, str], PolicyCounterexample] = {}
+        self.counterexamples: dict[object, PolicyCounterexample] = {}
         """The best counterexample for each kind of fault, policy and handler."""
+        self.probes = AccessProbes(self._model, gaps, slicer, self._entries)
+        for events in tests:
+            self._start_from(self._paths.follow(events))
+
+    def _start_from(self, test: list[AccessStep]) -> None:
+        """Let walks continue from each step of a test that does something for the first time."""
+        for length, step in enumerate(test, 1):
+            entry = step.call.entry
+            is_new_call = entry in self._never_chosen and step.after != step.before
+            is_new_data = step.call.event.is_test_data and all(
+                trace[-1].after != step.after for trace in self._traces
+            )
+            if self.probes.note(test[:length]) or is_new_call or is_new_data:
+                self._never_chosen -= {entry}
+                self._traces.append(test[:length])
 
     @property
     def idle(self) -> set[EntryPoint]:
@@ -219,6 +258,7 @@ class _Search:
         suspects = [(check.entry, "") for check in checks]
         suspects += ((grant.entry, grant.policy.slot.name) for grant in self._gaps.grants)
         suspects += ((entry, "") for entry, _ in self._gaps.bypasses)
+        suspects += ((exposure.entry, exposure.slot[1].name) for exposure in self._gaps.exposures)
         for body in {id(body.root): body for body, _ in suspects}.values():
             names = slicer.leading_to(
                 body, *(slot for suspect, slot in suspects if suspect.root is body.root)
@@ -236,6 +276,12 @@ class _Search:
         meter = self._world.meter
         focuses = cycle(self._focuses)
         end = limit = meter.seconds() + budget.seconds
+        for entry, trace in self.probes.probes(self._traces):
+            if meter.seconds() >= end - budget.seconds / 2 or budget.monitor.stopped:
+                break
+            work = meter.work
+            self._probe(entry, trace)
+            meter.work += OVERHEAD * (meter.work - work)
         credit = 0.0  # The work that the guard search may do before the next walk.
         while self._entries and meter.seconds() < end and not budget.monitor.stopped:
             known = self._violations()
@@ -251,11 +297,49 @@ class _Search:
             if self._violations() > known and not budget.is_deep:
                 end = min(limit, meter.seconds() + SECONDS_AFTER_VIOLATION)
 
+    def _probe(self, entry: EntryPoint, trace: list[AccessStep]) -> None:
+        """Try a few calls after a trace, on the rows that its last step has stored."""
+        *earlier, last = trace
+        last = self._with_secret(last, len(earlier))
+        trace = [*earlier, last]
+        self._users = {step.call.caller.user: step.call.caller.claims for step in trace}
+        founding = self._founding(trace)
+        for _ in range(PROBES):
+            steps = list(self._calls_by_users(entry, trace, last.after - last.before))
+            for step in (*steps, *self._with_stored_values(Focus([entry], [entry]), steps)):
+                self._detect_faults([*trace, step])
+            for call in (step.call for step in steps if step.call.caller is self._stranger):
+                self._try_with_newest_keys(trace, call)
+                if founding:  # A route may check the caller's tenant, but use another's row.
+                    by_founder = call._replace(caller=founding.call.caller)
+                    self._try_with_newest_keys([*trace, founding], by_founder)
+
+    def _founding(self, trace: list[AccessStep]) -> AccessStep | None:
+        """Return a step in which a stranger founds an organisation, as a user in `trace` has."""
+        accounts = self._detector.knowledge.plain_accounts(rows_of_test(trace))
+        unused = (self._model.user(user) for user in accounts if user not in self._users)
+        founder = next(unused, self._stranger)
+        for call in (step.call for step in trace if step.call.entry):
+            if any(call.runs(grant.entry) for grant in self._gaps.grants):
+                step = self._model.step(trace[-1].after, call._replace(caller=founder))
+                if step.after != step.before:
+                    return step
+        return None
+
+    def _try_with_newest_keys(self, trace: list[AccessStep], call: Call) -> None:
+        """Repeat a call with each argument in turn naming a row that the last step has stored."""
+        last = trace[-1]
+        for key in self._world.keys(last.after - last.before)[:VARIANTS]:
+            value = int(key) if key.isdecimal() else key
+            for variant, _ in _varied(call, partial(_if_same_type, value)):
+                self._detect_faults([*trace, self._model.step(last.after, variant)])
+
     def _violations(self) -> int:
         return sum(example.fault.is_violation for example in self.counterexamples.values())
 
     def _detect_faults(self, trace: list[AccessStep]) -> None:
         """Record each fault that the last step of `trace` shows."""
+        self.probes.note(trace)
         for fault in list(self._detector.faults(trace)):
             self._record(PolicyCounterexample(tuple(step.call for step in trace), fault))
 
@@ -339,8 +423,17 @@ class _Search:
         entries = focus.suspects if focus.suspects and rng.random() < SUSPECT else focus.entries
         # Handlers that are already in the trace are chosen less often.
         [entry] = rng.choices(entries, [1 / (1 + done[other]) ** 2 for other in entries])
+        yield from self._calls_by_users(entry, trace)
+
+    def _calls_by_users(
+        self, entry: EntryPoint, trace: list[AccessStep], rows: State | None = None
+    ) -> Iterator[AccessStep]:
+        """Yield one random call by several users. Its arguments preferably come from `rows`."""
+        rng = self._rng
+        model = self._model
+        state = trace[-1].after if trace else self._start
         info = entry.info
-        args = self._sampler.arguments(entry, state, USERS)
+        args = self._sampler.arguments(entry, state, USERS, rows)
         named: dict[str, Any] = dict(zip(info.params, args, strict=True))
         given = tuple(named[name] for name in info.given.params)
         if not _accepts(entry, given):
@@ -351,6 +444,9 @@ class _Search:
         # The latest caller, and a random earlier one.
         earlier = earlier[-1:] + rng.sample(earlier, len(earlier[:1]))
         sampled = [named[name]["user"] for name in info.requests]
+        if trace:  # A stranger may need an account, which only a test can provide.
+            accounts = list(self._detector.knowledge.plain_accounts(rows_of_test(trace)))
+            sampled += rng.sample(accounts, min(len(accounts), 2))
         succeeded = False
         for caller in self._callers(entry, state, sampled + earlier):
             call = Call(event, caller, entry)
@@ -360,7 +456,7 @@ class _Search:
             else:
                 succeeded |= not step.is_rejected
             if caller is self._stranger and self._gaps.grants and info.changes:
-                naming = list(_varied(call, partial(_if_same_type, STRANGER)))
+                naming = list(_varied(call, partial(_if_same_type, caller.user)))
                 yield from (
                     model.step(state, variant) for variant, _ in rng.sample(naming, len(naming[:1]))
                 )
@@ -382,7 +478,9 @@ class _Search:
         known = list(dict.fromkeys((*USERS, *(key for key in keys if key and not key.isdecimal()))))
         users = dict.fromkeys((*sampled, *rng.sample(known, 2)))
         is_personal = info.requests or info.runs_as == "caller"
-        candidates = [user for user in users if user != STRANGER]
+        candidates = [
+            user for user in users if user != self._stranger.user and not is_planted(user)
+        ]
         if not is_personal:  # The handler cannot tell users apart, so one is enough.
             candidates = candidates[:1]
         role_groups = access.role_groups if access else ()
@@ -391,8 +489,11 @@ class _Search:
             roles += (
                 role for role in self._roles if role not in roles and rng.random() < EXTRA_ROLE
             )
-            yield Identity(user, roles, self._users.setdefault(user, rng.choice(self._claims)))
-        if (self._gaps.grants or self._gaps.may_leak) and not (access and access.roles):
+            claims = rng.choice(self._claims)
+            if user in self._world.test_users:
+                claims = self._world.claims_of(user)
+            yield Identity(user, roles, self._users.setdefault(user, claims))
+        if self._gaps.has_candidates and not (access and access.roles):
             yield self._stranger
         if is_personal and not entry.needs_user:
             yield Identity()
@@ -418,9 +519,10 @@ class _Search:
 
     def _record(self, example: PolicyCounterexample) -> None:
         """Shorten a counterexample, and keep it if it is the best of its kind."""
-        kind = example.fault.kind
-        policy = example.fault.policy
-        key = kind, id(policy), example.calls[-1].handler
+        last = example.calls[-1]
+        # Anonymous access is kept apart, because it may be intended only for signed-in users.
+        is_anonymous = example.fault.access is not None and last.caller.user is None
+        key = example.fault.key, last.event.cell, last.handler, is_anonymous
         if key in self.counterexamples and _rank(self.counterexamples[key]) <= _rank(example):
             return
         options = _shortened(example.calls)
@@ -430,11 +532,7 @@ class _Search:
                 trace.append(self._model.step(trace[-1].after if trace else self._start, call))
             for fault in list(self._detector.faults(trace)):
                 shorter = PolicyCounterexample(calls, fault)
-                if (
-                    fault.kind == kind
-                    and fault.policy is policy
-                    and _rank(shorter) < _rank(example)
-                ):
+                if fault.key == example.fault.key and _rank(shorter) < _rank(example):
                     example = shorter
                     options = _shortened(calls)
         self.counterexamples[key] = example

@@ -6,11 +6,16 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from ..check import check
+from ..frontend.diagnostics import Severity
 from ..frontend.program import Program
 from ..load import load
 from ..manifest import Manifest, load_manifest
+from ..resolve.code.project_tests import with_test_files
+from ..resolve.code.scenario_helpers import with_fixtures_as_test_cells
 from ..verify.data_rules import as_verified
 from .explorer import ProgramExplorer
+from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
 from .liveness_search import LivenessTarget, liveness_search
 from .model.trace_step import current_title
 from .searches.replicas import NODE_NAMES
@@ -29,6 +34,7 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
     Raises ValueError if the program cannot be loaded, or the property or a step is unknown.
     """
     program, manifest = _loaded(source)
+    program = _with_tests(program, manifest)
     program, _ = as_verified(program, manifest)
     explorer = ProgramExplorer(program, manifest)
     wanted = next((candidate for candidate in explorer.props.all if candidate.name == prop), None)
@@ -37,6 +43,11 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
     environment = TWO_NODES if any(map(_ON_NODES.search, steps)) else FAULTS
     try:
         with explorer.model(environment, [wanted]) as model:
+            # Recording the tests makes their users and their data known to the model.
+            if environment == TWO_NODES:
+                list(traces_of_tests(model))
+            else:
+                list(traces_with_test_data(model, ()))
             return model.replay(model.props[0], map(current_title, steps))
     finally:
         explorer.close()
@@ -61,6 +72,18 @@ def stuck_after(
         return search.replay(
             LivenessTarget(goals, start, [state], loops=not state), steps, is_final
         )
+
+
+def _with_tests(program: Program, manifest: Manifest) -> Program:
+    """Return the program with its files in `tests/`, unless the search skips those."""
+    main, files = with_test_files(program.source.path)
+    loaded = load(main, files).program if files else None
+    tested = with_fixtures_as_test_cells(loaded, program) if loaded else None
+    if tested is None or any(
+        problem.severity is Severity.ERROR for problem in check(tested, manifest)
+    ):
+        return program
+    return tested
 
 
 def _loaded(source: Path) -> tuple[Program, Manifest]:

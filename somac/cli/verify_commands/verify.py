@@ -290,18 +290,21 @@ class _VerifyRun:
         """Return the program with the test files that guide its search, and its diagnostics."""
         from ...check import check
         from ...frontend.diagnostics import Severity
+        from ...resolve.code.scenario_helpers import with_fixtures_as_test_cells
         from ..pipeline.module_cache import load_incrementally
 
         if files := _test_files(program.source.path):
             loaded = load_incrementally(program.source.path, files)
             reason = "which does not pass `soma check`"
-            # A further cell could change verdicts, which must be about what is deployed.
-            if loaded.program is not None and len(loaded.program.live) != len(program.live):
-                reason = "which adds a cell; declare shared helpers in a `cell test`"
-            elif loaded.program is not None:
-                checked = check(loaded.program, manifest)
-                if all(d.severity is not Severity.ERROR for d in (*loaded.diagnostics, *checked)):
-                    return loaded.program, checked
+            if loaded.program is not None:
+                tested = with_fixtures_as_test_cells(loaded.program, program)
+                if tested is not loaded.program:
+                    reason = "which adds a cell; declare shared helpers in a `cell test`"
+                if tested is not None:
+                    checked = check(tested, manifest)
+                    problems = *loaded.diagnostics, *checked
+                    if all(problem.severity is not Severity.ERROR for problem in problems):
+                        return tested, checked
             self.skipped_tests.append(loaded.program)
             show = self.notes.append if self.quiet else self.log
             show(f"note: the search skips tests/, {reason}")

@@ -19,7 +19,7 @@ from ...frontend.source import Span
 from ...verify.results.finding_messages import join_names
 from ...verify.results.findings import TIMED_OUT, Finding, Status
 from ..model.properties import StateProperty
-from ..model.trace_step import TraceEvent, scalar_text, with_names
+from ..model.trace_step import TraceEvent, scalar_text, starts_from_test, with_names
 from ..searches.lost_updates import LostUpdate
 from ..searches.results import CombinedResults, SearchBounds
 from ..searches.search import FailedCall, Violation
@@ -180,6 +180,8 @@ class FindingFormatter:
                 "pass", sentence, prop.name, prop.location, calls=calls, trace=steps
             )
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
+        if starts_from_test(steps):
+            after = f"after {count(len(steps) - 1, 'step')} from the data of a test"
         sentence = f"{with_names(violation.reason)} {after}"
         if any(step.stopped for step in steps):
             sentence += ": `each` exposes partial results to concurrent calls"

@@ -25,7 +25,7 @@ class PlannedStep(NamedTuple):
     * `caller`: who makes the call, if policies apply.
     * `generated`: the results of `uuid` and `call_key`, in order.
     * `work`: the timers and the job that run.
-    * `received`: for each node, the rows that replication changes.
+    * `received`: for each node, the rows that replication changes, or that a test has stored.
     """
 
     event: TraceEvent
@@ -86,6 +86,8 @@ def plan_of_calls(model: NodeModel, access: AccessModel, calls: Iterable[Call]) 
         is_rejected = step.error is not None
         world.load_state(state)
         planned = PlannedStep(call.event, world.now, generated, tuple(work), is_rejected)
+        if call.event.is_test_data:
+            planned = planned._replace(received=[_difference(world, step.before, state)])
         steps.append(planned._replace(caller=call.caller))
     return Plan(start, steps, [state])
 
@@ -112,6 +114,8 @@ def _caller(event: TraceEvent) -> Identity | None:
 def _received(model: NodeModel, before: object, step: Step, node: int) -> Rows:
     """Return what a step changes on a node that does not run it."""
     event = step.event
+    if event.is_test_data:
+        return _difference(model.world, model.facts(before, node), step.state)
     if event.wait or (node == step.node and not event.is_delivery):
         return {}
     return _difference(model.world, model.facts(before, node), model.facts(step.state, node))

@@ -1,31 +1,45 @@
-"""The traces of a program's own tests, which a guided search takes as starting points.
+"""The traces of a program's own tests, which the searches take as starting points.
 
-Only what clients and timers can do is recorded, so each state along such a trace is reachable.
+    accounts.set("ann", …)              start with the data of the test "t" after 2 direct writes
+    accounts.set("bob", …)      →
+    create_org("Acme")                  create_org("Acme")
+
+A *direct write* is a change that no client's call makes, like that of a slot method or a fixture.
+It begins a new trace, whose first step loads the whole state. Searches remove and reorder steps, so
+a step for each write would let them build states that no test has had.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
+from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.errors import FAILURES
-from somart.core.model.program_spec import TestBlock
+from somart.core.model.program_spec import HandlerInfo, TestBlock
+from somart.core.node.doubles import is_call_of
 from somart.core.txn.transaction import CURRENT, SESSION, drive
+from somart.core.validation.claims import stated_request
 from somart.core.validation.codecs import TESTED_CODECS
 from somart.core.validation.request_type import request_value
+from somart.core.values.each_steps import Steps
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, sections
 from ...resolve.code.scenario_helpers import with_most_scenario_helpers
-from ..model.actions import VIA
-from ..model.program_state import Action
+from ..model.actions import VIA, request_from
+from ..model.external_stubs import RecordedTest
+from ..model.input_values import MANY_IDS
+from ..model.program_state import Action, State
 from ..model.progress import HandlerTimeout
+from ..model.properties import StateProperty
 from ..model.trace_runner import NodeModel, Trace
-from ..model.trace_step import TraceEvent
+from ..model.trace_step import TraceEvent, starts_from_test
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
@@ -59,13 +73,34 @@ def with_assertions_as_tests(program: Program) -> Program:
 
 
 def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
-    """Run each test block on `model`, and yield its steps."""
+    """Yield the steps of each test without its direct writes, so that each state is reachable."""
+    return _traces(model, keeps_writes=False)
+
+
+def traces_with_test_data(model: NodeModel, props: Sequence[StateProperty]) -> Iterator[Trace]:
+    """Yield the traces of the tests on one node, except those whose data violates a property."""
+    safety = [prop for prop in props if not (prop.is_goal or prop.definition_error)]
+    judge = NodeModel(model.actions, safety)
+    for trace in _traces(model, keeps_writes=True):
+        if starts_from_test(trace) and judge.decided(model.world.test_states[trace[0].description]):
+            continue
+        yield trace
+
+
+def _traces(model: NodeModel, keeps_writes: bool) -> Iterator[Trace]:
+    """Run each test block on `model`, and yield its traces."""
     cells = model.world.app.cells.values()
     tests = [
         (cell, test) for cell in cells for test in cell.soma_checks if isinstance(test, TestBlock)
     ]
+    namesakes = Counter[str]()
     for cell, test in tests[:TESTS_MAX]:
-        recorder = _Recorder(model)
+        namesakes[test.name] += 1
+        title = f'the test "{test.name}"'
+        if namesakes[test.name] > 1:
+            title += f" no. {namesakes[test.name]}"
+        model.world.stubs.test = RecordedTest({}, [])
+        recorder = _Recorder(model, model.world.stubs.test, title, keeps_writes)
         model.world.watchdog.busy = True
         token = TESTED_CODECS.set(model.world.app.codecs)
         try:
@@ -74,8 +109,9 @@ def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
         except HandlerTimeout:
             model.world.meter.timed_out = True
         model.world.watchdog.busy = False
+        model.world.stubs.test = None
         TESTED_CODECS.reset(token)
-        yield tuple(recorder.trace)
+        yield from (tuple(trace) for trace in recorder.traces if trace)
 
 
 class _TooLong(BaseException):
@@ -85,13 +121,21 @@ class _TooLong(BaseException):
 class _Recorder:
     """What the generated code of a test calls, in place of the runtime's `Scenario`."""
 
-    def __init__(self, model: NodeModel) -> None:
+    def __init__(
+        self, model: NodeModel, test: RecordedTest, title: str, keeps_writes: bool
+    ) -> None:
         self._model = model
+        self._title = title
+        self._keeps_writes = keeps_writes
         self._state = model.start
-        self._user: Any = None
+        self._caller = Identity()
         self._signed_in: str | None = None
+        self._test = test
         self._steps = 0
-        self.trace: list[TraceEvent] = []
+        self._direct_writes = 0
+        self._is_setting_up = False
+        """Whether the test has called no handler since its latest direct write."""
+        self.traces: list[list[TraceEvent]] = [[]]
 
     def check(self, *_: object) -> None:
         """Ignore an assertion. The states of a failing test are as reachable as any other."""
@@ -99,7 +143,7 @@ class _Recorder:
     compare = stub = passthrough = failure = check  # the search chooses external results itself
 
     def send_request(self, method: object, path: object, options: object = None, *_: object) -> Any:
-        return self._server.send(self._user or self._signed_in, method, path, options or {})
+        return self._server.send(self._caller.user or self._signed_in, method, path, options or {})
 
     @cached_property
     def _server(self) -> ModelServer:
@@ -112,15 +156,25 @@ class _Recorder:
         world.watchdog.busy = True
         return server
 
-    def calls(self, *_: object) -> list[object]:
-        return []
+    def calls(self, target: object, *_: object) -> list[object]:
+        """Return the requests to `target`, in which a test may find a mailed token."""
+        return [
+            request
+            for request in self._test.requests
+            if is_call_of(str(target), f"{request['method']} {request['url']}")
+        ]
 
-    def as_user(self, user: object, *_: object) -> None:
-        self._user = user
+    def as_user(self, user: Any, roles: object = None, claims: object = None, *_: object) -> None:
+        world = self._model.world
+        request = stated_request(world.app.spec, world.app.codecs, user, roles, claims)
+        self._caller = Identity.of(request)
         self._signed_in = None
+        # The search's own users must stay the same, or its earlier traces would not replay.
+        if user and user not in (*MANY_IDS, *world.tested_roles):
+            world.test_users.setdefault(user, self._caller)
 
     def test_request(self) -> object:
-        return request_value(VIA, {"user": self._user})
+        return request_value(VIA, fields_of(self._caller))
 
     def advance_clock(self, milliseconds: int, *_: object) -> None:
         """Run the jobs and timers that are due, and wait for at least `milliseconds`."""
@@ -128,7 +182,7 @@ class _Recorder:
             events = [action for action in events if not action.event.is_restart]
             waits = [action for action in events if action.event.wait]
             due = [action for action in events if not action.event.wait]
-            if due and self._take(due[0]):
+            if due and self._take_due(due[0]):
                 continue
             if milliseconds <= 0 or not waits:
                 return
@@ -136,53 +190,98 @@ class _Recorder:
             milliseconds -= wait.event.wait
             self._take(wait)
 
+    def _take_due(self, action: Action) -> bool:
+        """Take a job or timer, and note the requests that it sends with the test's settings."""
+        self._model.step(self._state, 0, action)
+        return self._take(action)
+
     def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
-        return self._call_as(self._user, cell, name, args)
+        typed = self._model.world.app.codecs.arguments(cell.soma_handlers[name], args)
+        return self._call_as(self._caller.user, cell, name, typed)
 
     def _call_as(self, user: str | None, cell: Cell, name: str, args: Sequence[object]) -> Any:
-        """Return the result of a handler, and keep its writes if a client could have called it."""
+        """Return the result of a handler. Unless a client can repeat it, it is a direct write."""
         info = cell.soma_handlers[name]
-        result = self.run(getattr(cell, info.method), *args)
         pairs = zip(info.params, args, strict=False)
         given = tuple(arg for param, arg in pairs if param not in info.requests)
-        user = str(user or "") if info.requests or info.runs_as == "caller" else ""
-        if action := self._model.actions.call_of(
-            TraceEvent("", cell.soma_path, name, given, user=user)
-        ):
-            self._take(action)
+        named = (user or "") if info.requests or info.runs_as == "caller" else ""
+        action = self._model.actions.call_of(
+            TraceEvent("", cell.soma_path, name, given, user=named)
+        )
+        if not info.private and type(cell) in self._model.world.app.spec.live:
+            self._is_setting_up = False
+        with call_scope(cell.soma_path, name, caller=self._identity(user, info)):
+            result, after = self._try(partial(getattr(cell, info.method), *args))
+        if not (action and self._take(action)):
+            self._write_directly(after)
         return result
+
+    def _identity(self, user: str | None, info: HandlerInfo) -> Identity:
+        """Return the caller whose policies apply to a call by `user`."""
+        if not self._keeps_writes:  # The rows that entitle the user may be missing.
+            return SYSTEM
+        if user is None or user == self._caller.user:
+            return self._caller
+        request: Any = request_from(self._model.world, info, user)
+        return Identity.of(request)
 
     def remote(self, target: Any) -> _Remote:
         return _Remote(self, target)
 
     def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
-        """Return the result of `function` in the current state, and discard its writes."""
+        """Return the result of a slot method or builtin, whose changes are a direct write."""
+        result, after = self._try(partial(function, *args, **named))
+        self._write_directly(after)
+        return result
+
+    def _try(self, function: Callable[[], Any]) -> tuple[Any, State]:
+        """Return the result of `function` in the current state, and the state that it leads to."""
         world = self._model.world
         results = []
 
-        def body() -> None:
-            result = function(*args, **named)
+        def body() -> Steps | None:
+            result = function()
             results.append(drive(result, "a test") if isawaitable(result) else result)
             if (session := CURRENT.get().session) is not None and SESSION in session.data:
                 entry = session.data[SESSION]
                 self._signed_in = entry.value.user if entry else None
+            return results[0] if type(results[0]) is Steps else None
 
         self._count_step()
         world.load_state(self._model.facts(self._state, 0))
         world.stubs.begin()
-        if error := world.run(body).error:
-            raise error
+        outcome = world.run(body)
+        if outcome.error:
+            raise outcome.error
         world.watchdog.busy = True
-        return results[0]
+        return results[0], outcome.state
+
+    def _write_directly(self, state: State) -> None:
+        """Begin a new trace in `state`, unless direct writes are discarded."""
+        if not self._keeps_writes or state == self._state:
+            return
+        if self._is_setting_up:  # The state between two writes of a fixture is incomplete.
+            self.traces.pop()
+        self._is_setting_up = True
+        self._state = state
+        self._direct_writes += 1
+        writes = "direct write" if self._direct_writes == 1 else "direct writes"
+        description = f"start with the data of {self._title} after {self._direct_writes} {writes}"
+        self._model.world.test_states[description] = state
+        self.traces.append([TraceEvent(description, kind="test data")])
 
     def _take(self, action: Action) -> bool:
         """Take an action, and record it if it changes the state. Return whether it does."""
         self._count_step()
+        stubs = self._model.world.stubs
+        stubs.test = None  # The search must be able to repeat the step without the test's settings.
         step = self._model.step(self._state, 0, action)
+        stubs.test = self._test
         changed = bool(step.state != self._state)
         self._state = step.state
         if changed:
-            self.trace.append(step.event)
+            self.traces[-1].append(step.event)
+            self._is_setting_up = False
         self._model.world.watchdog.busy = True
         return changed
 

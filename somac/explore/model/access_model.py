@@ -17,6 +17,7 @@ from somart.core.txn.transaction import CURRENT, drive
 from somart.core.validation.request_type import request_value
 
 from ...frontend.program import Program
+from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import FoundSlot
 from .actions import VIA, EntryPoint
 from .program_state import Action, ActionResult, ModelWorld, State, is_bookkeeping
@@ -28,7 +29,7 @@ DENIED_MAX = 10_000
 
 
 class Call(NamedTuple):
-    """A step for `caller`: a call of `entry`, or else a job, a timer or a wait."""
+    """A step for `caller`: a call of `entry`, or else a job, a timer, a wait or a test's data."""
 
     event: TraceEvent
     caller: Identity
@@ -38,6 +39,11 @@ class Call(NamedTuple):
     @property
     def handler(self) -> str:
         return self.job or self.event.handler
+
+    def runs(self, entry: Body) -> bool:
+        """Return whether this is a call of the handler `entry`."""
+        cell = self.entry.cell.soma_name if self.entry else entry.cell.name
+        return (cell, self.handler) == (entry.cell.name, entry.name)
 
 
 class AccessStep(NamedTuple):
@@ -78,11 +84,17 @@ class AccessModel:
     def __init__(self, world: ModelWorld, program: Program) -> None:
         self.world = world
         self.times = _Background(world, program, False)
+        cells = reversed(world.app.cells.values())
+        self._owners = {(cell.soma_name, slot): cell for cell in cells for slot in cell.soma_slots}
         self._denials: list[Denial] = []
         self._denied: dict[object, tuple[State, int]] = {}
         """The cached results of `denied`, each with the work that it has cost."""
         assert world.app.policies is not None
         world.app.policies.observer = self._denials.append
+
+    def user(self, name: str) -> Identity:
+        """Return a user without roles, who has the claims that policies expect."""
+        return Identity(name, (), self.world.claims_of(name))
 
     def background(self, state: State) -> list[tuple[Call, Action]]:
         """Return the enabled jobs, timers and waits, each as a call and as an action."""
@@ -99,6 +111,9 @@ class AccessModel:
 
     def step(self, state: State, call: Call) -> AccessStep:
         """Run a call in `state`."""
+        if call.event.is_test_data:
+            after = self.world.test_states[call.event.description]
+            return AccessStep(call, state, after, None, None, frozenset(), ())
         return self._run(state, call, as_system=False)
 
     def variation(
@@ -161,18 +176,18 @@ class AccessModel:
 
     def rows(self, state: State, slot: FoundSlot) -> list[int]:
         """Return the facts of a state that are rows of a slot."""
+        tables = self.tables(slot)
+        return sorted(number for number in state if self.world.facts[number].table in tables)
+
+    def tables(self, slot: FoundSlot) -> set[object]:
+        """Return the tables that hold the rows of a slot."""
         stored = self._slot(slot)
-        return sorted(
-            number
-            for number in state
-            if self.world.facts[number].table in (stored.table, stored.log)
-        )
+        return {stored.table, stored.log}
 
     def _slot(self, slot: FoundSlot) -> Any:
         """Return the running program's object for a declared slot."""
         owner, declared = slot
-        cells = (cell for cell in self.world.app.cells.values() if cell.soma_name == owner.name)
-        cell = next(cell for cell in cells if declared.name in cell.soma_slots)
+        cell = self._owners[owner.name, declared.name]
         stored = getattr(cell, cell.soma_slots[declared.name].attribute)
         return getattr(stored, "local", stored)
 

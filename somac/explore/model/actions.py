@@ -144,11 +144,14 @@ class EntryPoint:
 def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
     """Return a request from `user` that has the roles the handler requires.
 
-    A user who is named after a role has that one too, so the name suffices to replay the call.
+    A user who is named after a role has that one too, and a user of a test has the roles from
+    there, so the name suffices to replay the call.
     """
     roles = list(info.access.roles) if info.access else []
     if user in world.tested_roles and user not in roles:
         roles.append(user)
+    if user in world.test_users:
+        roles += [role for role in world.test_users[user].roles if role not in roles]
     claims = world.claims_of(user)
     return request_value(VIA, {"method": "POST", "user": user, "roles": roles, "claims": claims})
 

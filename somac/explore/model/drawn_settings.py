@@ -30,8 +30,15 @@ class DrawnSettings(Settings):
         super().__init__(with_sample_settings(spec))
         self._stubs = stubs
 
+    def assign(self, name: str, value: Value) -> Value:
+        """Set a value for the test that is being recorded, and not for the search."""
+        if self._stubs.test is not None:
+            self._stubs.test.settings[name] = value
+
     def read(self, name: str) -> Value:
         """Return a setting's value. It is drawn at its first read in a step, and then stays."""
+        if self._stubs.test is not None and name in self._stubs.test.settings:
+            return self._stubs.test.settings[name]
         for draw in self._stubs.draws:
             if (draw.kind, draw.subject) == (SETTINGS, name):
                 return draw.value

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import contextmanager
 from functools import partial
 from itertools import repeat
-from typing import Any, TextIO, TypeVar, cast
+from typing import Any, NamedTuple, TextIO, TypeVar, cast
 from uuid import uuid4
 
 from somart import std
@@ -46,6 +46,13 @@ STATUSES = (500, 404)
 T = TypeVar("T")
 
 
+class RecordedTest(NamedTuple):
+    """The settings that a test has assigned, and the requests that its calls have sent."""
+
+    settings: dict[str, Value]
+    requests: list[dict[str, Value]]
+
+
 class StubEnvironment(ClockOverride):
     """The source of the time, random numbers, UUIDs and responses during exploration.
 
@@ -72,6 +79,8 @@ class StubEnvironment(ClockOverride):
         """Returns the bodies of the responses to a request body."""
         self.results: Mapping[str, Sequence[object]] = {}
         """The invented results of each Python function."""
+        self.test: RecordedTest | None = None
+        """The test on whose behalf the current step runs, if any."""
         self._script: Script = ()
         self._new_name = new_name
         self._responses: dict[tuple[bool, str, str], list[object]] = {}
@@ -169,6 +178,8 @@ class StubEnvironment(ClockOverride):
 
     def _respond(self, method: str, url: str, sent: Value, with_status: bool) -> Any:
         """Draw the response to a request. It is only the body, unless `with_status`."""
+        if self.test is not None:
+            self.test.requests.append({"method": method, "url": url, "body": sent})
         outcomes = self._responses.get((with_status, url, repr(sent)))
         if outcomes is None:
             outcomes = list(self.bodies(sent))

@@ -34,6 +34,7 @@ from somart.core.backends.exploration import (
     eviction_order_after,
     set_eviction_order,
 )
+from somart.core.context.call_context import Identity
 from somart.core.errors import FINAL, INTERNAL, SomaError, as_soma_error
 from somart.core.executor.app import App
 from somart.core.executor.enforced_rules import checked
@@ -206,12 +207,18 @@ class ModelWorld:
         self.tested_roles: list[str] = []
         self.untyped_claims: Collection[str] = ()
         """The claims that a program with policies reads without declaring them."""
+        self.test_states: dict[str, State] = {}
+        """The states that tests have written directly, by the description of their step."""
+        self.test_users: dict[str, Identity] = {}
+        """The users of the tests, with the roles and claims that they first had."""
         self._last_job_key = 0
         self.clock = engine.scratch_table("#clock")
         """The time (key `now`) and when each timer last ran. Both are part of the state."""
 
     def claims_of(self, user: str) -> dict[str, Any]:
         """Return the claims of a user, which are always the same."""
+        if user in self.test_users:
+            return dict(self.test_users[user].claims or {})
         if self.app.spec.exposure.claims:
             return self._claims_generator.claims_of(user)
         return dict.fromkeys(self.untyped_claims, user)

@@ -91,6 +91,7 @@ class Slicer:
         bodies = [body for body in self._graph.bodies if body.cell.kind in LIVE_KINDS]
         self._rules = [body for body in bodies if body.kind == "rule"]
         self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
+        self._reads = {(body.cell.name, body.name): used.reads for body, used in self._starts}
 
     def of_rule(self, rule: n.DataRule | None) -> Footprint:
         """Return the footprint of a rule, or for None that of a property of state machines."""
@@ -125,6 +126,17 @@ class Slicer:
         enqueuing = (caller for caller in self._graph.bodies if body in self._jobs[id(caller.root)])
         bodies = (body, *self._graph.reaching(enqueuing), *(writer for writer, _ in writers))
         return {(related.cell.name, related.name) for related in bodies}
+
+    def writers_of(self, slot: str) -> list[tuple[str, str]]:
+        """Return the handlers that write a slot, first those that read the fewest slots."""
+        starts = sorted(self._starts, key=lambda start: len(start[1].reads))
+        return [
+            (body.cell.name, body.name) for body, footprint in starts if slot in footprint.writes
+        ]
+
+    def read_by(self, handler: tuple[str, str]) -> frozenset[str]:
+        """Return the slots that a handler reads."""
+        return self._reads.get(handler, frozenset())
 
     def _writers(self, slots: frozenset[str]) -> list[tuple[Body, Footprint]]:
         """Return the entry points that write `slots`, or what those read, up to a fixed point."""

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from somart.core.errors import SomaError
 
 from .actions import ActionGenerator
-from .program_state import Action, State
+from .program_state import Action, ActionResult, State
 from .properties import Decided, StateProperty, decided_by
 from .trace_step import Script, TraceEvent, parse_call
 
@@ -93,6 +93,8 @@ class NodeModel:
 
     def repeat(self, state: Any, event: TraceEvent) -> Step | None:
         """Take the step `event` with the same outcomes, or return None if it is not enabled."""
+        if event.is_test_data:
+            return self._load_test_data(state, event)
         node = self.nodes.index(event.node) if event.node else 0
         if event.handler:
             action = self.actions.call_of(event)
@@ -110,6 +112,14 @@ class NodeModel:
             ]
             matching.sort(key=lambda action: action.event.args != event.args)
         return self.step(state, node, matching[0], event.script) if matching else None
+
+    def _load_test_data(self, state: Any, event: TraceEvent) -> Step | None:
+        """Go from the initial state to one of a test. Return None in any other state."""
+        stored = self.world.test_states.get(event.description)
+        if stored is None or state != self.start:
+            return None
+        self.world.stubs.covered_blocks.clear()
+        return self.step(state, 0, Action(event, lambda _: ActionResult(stored)))
 
     def replay(self, prop: StateProperty, titles: Iterable[str]) -> str:
         """Return why `prop` is violated after the steps with these titles, or "" if it holds.
@@ -133,6 +143,8 @@ class NodeModel:
 
     def _steps_titled(self, state: Any, title: str) -> Iterator[Step]:
         """Yield a step for each outcome of each enabled action with a title."""
+        if step := self._load_test_data(state, TraceEvent(title, kind="test data")):
+            yield step
         for node, action in self.actions_titled(state, title):
             yield from self.outcomes(state, node, action, every=True)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import field
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
@@ -101,7 +101,7 @@ class TraceEvent(Frozen):
     roles: tuple[str, ...] = field(default=(), compare=False, repr=False)
     claims: object = field(default=None, compare=False, repr=False)
     to_wire: Callable[[object], object] | None = field(default=None, compare=False, repr=False)
-    kind: Literal["ordinary", "restart", "resumption", "delivery"] = field(
+    kind: Literal["ordinary", "restart", "resumption", "delivery", "test data"] = field(
         default="ordinary", compare=False, repr=False
     )
     activity: str = field(default="", compare=False, repr=False)
@@ -125,6 +125,11 @@ class TraceEvent(Frozen):
     def is_delivery(self) -> bool:
         """Whether a node receives another's writes in this step."""
         return self.kind == "delivery"
+
+    @property
+    def is_test_data(self) -> bool:
+        """Whether the step loads data that a test has stored. It can only be the first."""
+        return self.kind == "test data"
 
     @property
     def remarks(self) -> tuple[str, ...]:
@@ -155,6 +160,11 @@ class TraceEvent(Frozen):
         node = f" on {self.node}" if self.node and not self.is_delivery else ""
         stopped = f", up to transaction {self.stopped}" if self.stopped else ""
         return f"{cell}{self.short}{user}{node}{stopped}"
+
+
+def starts_from_test(steps: Sequence[TraceEvent]) -> bool:
+    """Return whether a trace starts from a test's data, which clients may be unable to store."""
+    return bool(steps) and steps[0].is_test_data
 
 
 def current_title(title: str) -> str:

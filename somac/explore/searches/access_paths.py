@@ -11,9 +11,9 @@ from somart.core.context.call_context import SYSTEM, Identity
 from ..inputs.call_edits import inputs_of, with_inputs
 from ..inputs.field_sampler import FieldSampler
 from ..model import trace_runner
-from ..model.access_faults import is_generated
 from ..model.access_model import AccessModel, AccessStep, Call
 from ..model.actions import EntryPoint
+from ..model.caller_knowledge import is_generated
 from ..model.input_values import IDS
 from ..model.trace_step import TraceEvent
 from .guard_search import GuardSearch
@@ -40,21 +40,43 @@ class AccessPaths:
         """Work on one call, and yield a trace to each path that commits for the first time."""
         self.search.advance(self._node.actions.entry_points)
         while self._new:
-            trace: list[AccessStep] = []
-            for event in self._new.pop().trace():
-                state = trace[-1].after if trace else self._node.start
-                trace.append(self._model.step(state, self._call(event)))
+            trace = self._steps(self._new.pop().trace())
             entry = trace[-1].call.entry
             if entry and not (entry.info.private or entry.needs_user) and self._accounts(trace[-1]):
                 self._signups[entry] = None
             yield trace
+
+    def follow(self, events: Sequence[TraceEvent]) -> list[AccessStep]:
+        """Return the steps of a test's trace, from whose calls the guard search then continues."""
+        visit = Visit(self._node.start)
+        for event in events:
+            if step := self._node.repeat(visit.state, event):
+                visit = self._record(visit, step) or visit
+        self._new.clear()
+        return self._steps(events)
+
+    def _steps(self, events: Sequence[TraceEvent]) -> list[AccessStep]:
+        """Repeat a trace under the policies, without the jobs and waits that are not enabled."""
+        trace: list[AccessStep] = []
+        for event in events:
+            state = trace[-1].after if trace else self._node.start
+            if event.handler:
+                calls = [self._call(event)]
+            elif event.is_test_data:
+                calls = [Call(event, SYSTEM)]
+            else:
+                enabled = (call for call, _ in self._model.background(state))
+                calls = [call for call in enabled if call.event.description == event.description]
+            if calls:
+                trace.append(self._model.step(state, calls[0]))
+        return trace
 
     def by_newcomer(self, trace: Sequence[AccessStep]) -> Iterator[list[AccessStep]]:
         """Yield `trace` with its last call made by a new account, which also names itself in it."""
         *earlier, last = trace
         for signup in filter(None, (self._sign_up(entry, last) for entry in self._signups)):
             user = self._accounts(signup)[0]
-            call = last.call._replace(caller=Identity(user, (), self._world.claims_of(user)))
+            call = last.call._replace(caller=self._model.user(user))
             sent = (value for value in inputs_of(signup.call.event).values() if type(value) is str)
             names = dict.fromkeys((user, *sent))
             string_positions = [

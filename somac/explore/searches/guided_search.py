@@ -27,7 +27,7 @@ from ..model.program_state import Action, CallTimedOut, State
 from ..model.properties import StateProperty
 from ..model.slicing import Slice
 from ..model.trace_runner import NodeModel, Step, Trace
-from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent
+from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent, starts_from_test
 from .guard_search import GuardSearch
 from .minimization import Minimizer
 from .results import Lead
@@ -105,11 +105,19 @@ _ALL = 0
 
 
 class GuidedSearch:
-    """A search of `model` that can be resumed. `slices` and `leads` are by property name."""
+    """A search of `model` that can be resumed. `slices` and `leads` are by property name.
+
+    A trace that starts from a test's data can decide only the `unproved` properties.
+    """
 
     def __init__(
-        self, model: NodeModel, slices: Mapping[str, Slice], leads: Mapping[str, Lead]
+        self,
+        model: NodeModel,
+        slices: Mapping[str, Slice],
+        leads: Mapping[str, Lead],
+        unproved: Collection[str] = (),
     ) -> None:
+        self._unproved = unproved
         self._model = model
         self._world = model.world
         self._rng = Random(0)
@@ -602,6 +610,8 @@ class GuidedSearch:
     def _check(self, visit: Visit, node: int) -> None:
         """Report each undecided property that the state of `visit` decides."""
         for prop, _ in self._model.decided(visit.state, node):
+            if prop.name not in self._unproved and starts_from_test(visit.trace()):
+                continue
             if not (visit.invented and prop.name in self._inconclusive):
                 self._report(prop, visit.trace())
 
@@ -633,8 +643,10 @@ class GuidedSearch:
         failure = self._failure(step)
         if failure is None or failure.key in self._failed or parent.invented:
             return
-        self._failed.add(failure.key)
         trace = (*parent.trace(), step.event)
+        if starts_from_test(trace):  # A fixture may omit the rows that its test does not need.
+            return
+        self._failed.add(failure.key)
         # Minimizing would repeat a call that times out.
         if not isinstance(step.error, CallTimedOut):
             is_same_failure = partial(self._is_failure, failure.key)

@@ -36,6 +36,7 @@ class PriorResults(Frozen):
     `candidates` pairs a property with client calls that may violate it. They are replayed first.
     `solve` returns more for the properties that remain open, and under "" calls that may commit
     for the handlers that never have. `on_violation` gets each property as soon as it is violated.
+    Those in `distrusted` have a proof, but are searched anyway.
     """
 
     proved: Collection[str] = ()
@@ -44,6 +45,7 @@ class PriorResults(Frozen):
     leads: Sequence[tuple[str, Lead]] = ()
     solve: Callable[[Collection[str], Handlers], Candidates] | None = None
     on_violation: Callable[[str], None] | None = None
+    distrusted: Collection[str] = ()
 
 
 class SearchBounds(Frozen):

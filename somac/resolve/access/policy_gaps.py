@@ -5,7 +5,7 @@ These are only candidates. `somac/explore/access_search.py` looks for calls that
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ...frontend.catalogue.builtins import Effect
@@ -54,17 +54,24 @@ class PolicyGaps(NamedTuple):
 
     `bypasses` are pairs of an entry and a handler through which it reads hidden rows. `copies` are
     the unhidden slots that code with protected data writes, and `logins` the entries that check a
-    password.
+    password. `exposures` are those of calls that need no role, and `copied` the hidden slots whose
+    data may reach the `copies`.
     """
 
     grants: list[Grant]
     bypasses: list[tuple[Body, Body]]
     copies: list[FoundSlot]
     logins: list[Body]
+    exposures: Sequence[Exposure] = ()
+    copied: Sequence[FoundSlot] = ()
 
     @property
     def may_leak(self) -> bool:
         return bool(self.bypasses or self.copies)
+
+    @property
+    def has_candidates(self) -> bool:
+        return bool(self.grants or self.exposures or self.may_leak)
 
 
 def policy_gaps(program: Program) -> PolicyGaps:
@@ -86,13 +93,22 @@ def policy_gaps(program: Program) -> PolicyGaps:
         gaps.bypasses.extend((entry, x) for x in exempt if hides(reached(x), Effect.READ_SLOT))
         if any(one.name == "check_password" for one in effects.in_bodies(bodies)):
             gaps.logins.append(entry)
+    copied: list[FoundSlot] = []
     for bodies in (reached(body) for body in graph.bodies if body.is_entry):
-        if hides(bodies, Effect.ANY):
-            written = _slots(program, bodies, Effect.WRITE_SLOT)
-            gaps.copies.extend(
-                x for x in written if not (restricting(program, x[1]) or x in gaps.copies)
-            )
-    return gaps
+        hidden = [x for x in _slots(program, bodies, Effect.ANY) if restricting(program, x[1])]
+        written = _slots(program, bodies, Effect.WRITE_SLOT)
+        copies = [x for x in written if not restricting(program, x[1])]
+        if hidden:
+            gaps.copies.extend(x for x in copies if x not in gaps.copies)
+        # The slots of a workflow's runs are generated, and no handler returns their rows.
+        if any(not slot.name.startswith("_") for _, slot in copies):
+            copied += hidden
+    exposures = [
+        exposure
+        for exposure in exposures_of(program)
+        if exposure.is_immediate and not _needs_privilege(exposure.entry)
+    ]
+    return gaps._replace(exposures=exposures, copied=copied)
 
 
 @per_program

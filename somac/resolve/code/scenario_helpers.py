@@ -61,6 +61,27 @@ def without_helpers(program: Program) -> Program:
     return program.with_cells(tuple(cell for cell in program.cells if cell.kind != "test"))
 
 
+def with_fixtures_as_test_cells(tested: Program, deployed: Program) -> Program | None:
+    """Return `tested` with each cell that its test files add as a `cell test`.
+
+    A further live cell could change verdicts, which must be about what is `deployed`. Return None
+    if one has more than handlers.
+    """
+    names = {cell.name for cell in deployed.live}
+    added = {id(cell): cell for cell in tested.live if cell.name not in names}
+    if not added:
+        return tested
+    cells = []
+    for cell in tested.cells:
+        if id(cell) not in added:
+            cells.append(cell)
+        elif all(type(part) in (n.Handler, n.Scale) for part in cell.sections):
+            cells.append(replace(cell, kind="test", sections=tuple(sections(cell, n.Handler))))
+        else:
+            return None
+    return tested.with_cells(tuple(cells))
+
+
 def helper_calls(program: Program) -> Iterator[HelperCall]:
     """Yield each call of a helper, from any cell."""
     if not has_helpers(program):

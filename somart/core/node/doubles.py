@@ -80,7 +80,7 @@ class Doubles:
     def calls(self, target: str) -> list[Value]:
         """Return the arguments of each call of `target` so far, by name."""
         target = self._resolve(target)
-        return [to_python(sent) for name, sent in self._calls if _matches(target, name)]
+        return [to_python(sent) for name, sent in self._calls if is_call_of(target, name)]
 
     def _resolve(self, target: object) -> str:
         name = str(target)
@@ -147,7 +147,7 @@ class Doubles:
             sys.stderr.write(f"warning: a test really calls {name}; {fix}\n")
 
     def _results(self, name: str) -> list[Any]:
-        return next((results for target, results in self._stubs if _matches(target, name)), [])
+        return next((results for target, results in self._stubs if is_call_of(target, name)), [])
 
     def _record(self, name: str, sent: Value) -> Any:
         """Record a call, and return its next result."""
@@ -188,7 +188,7 @@ def _returned(result: Any) -> Value:
     return result
 
 
-def _matches(target: str, name: str) -> bool:
+def is_call_of(target: str, name: str) -> bool:
     """Return whether a call is one of `target`, which ignores the query unless it has one."""
     pattern = ".*".join(map(re.escape, target.split("*")))
     return bool(re.fullmatch(pattern, name if "?" in target else name.partition("?")[0]))

@@ -154,15 +154,16 @@ OPENS = """cell test Given {
             "fail",
         ),
         ('cell test T { rules { assert open("k", "hello") == "k" } }', "fail"),
-        ('test "t" { _plant("k")  coins.set("m", 0)  take("k")  take("m") }', "warning"),
+        ('test "t" { _plant("k")  coins.set("m", 0)  take("k")  take("m") }', "fail"),
         (OPENS % "assert true", "warning"),
         (OPENS % "assert true" + 'test "t" { Given.opened() }', "fail"),
         (OPENS % "" + 'test "t" { opened() }', "fail"),
         (OPENS % "" + "cell test T { rules { assert opened() != () } }", "fail"),
-        ('cell test Given { on row() { _plant("k") } } test "t" { Given.row() }', "warning"),
+        ('cell test Given { on row() { _plant("k") } } test "t" { Given.row() }', "fail"),
+        ('test "t" { coins.set("m", -1)  take("m") }', "warning"),
     ],
 )
-def test_the_public_calls_of_tests_lead_to_starting_points(tests, status):
+def test_the_calls_and_writes_of_tests_lead_to_starting_points(tests, status):
     assert first_finding(SAFE + tests, 100).status == status
 
 

@@ -53,9 +53,12 @@ def test_check_has_no_warning_and_the_tests_pass(capsys):
 
 def test_strict_verification_proves_every_rule_and_policy(capsys):
     assert run_command(["verify", "--strict", "--json", str(MAIN)]) == 0
-    verdicts = [one["verdict"] for one in json.loads(capsys.readouterr().out)["rules"]]
+    results = json.loads(capsys.readouterr().out)["rules"]
+    assert {result["status"] for result in results} == {"pass"}
+    verdicts = {(result["demand"].startswith("policy"), result["verdict"]) for result in results}
+    assert verdicts == {(True, "enforced"), (False, "proved")}
     source = "".join(path.read_text("utf-8") for path in FOLDER.rglob("*.cell"))
-    assert verdicts == ["proved"] * len(re.findall(r'rule "|policy "|references\(', source))
+    assert len(results) >= len(re.findall(r'rule "|policy "|references\(', source))
 
 
 @pytest.mark.parametrize("backend", ci_keeps(["single", "raft", "postgres"], "single"))
