@@ -51,8 +51,16 @@ RELATED_FIELDS = 7
 """The numeric fields of one slot among which relations are guessed."""
 RELATIONS = 32
 """The relations about one slot that are tried together."""
+COUNTER_GUESSES = 200
+"""The guesses about one stored counter that are compared with the states of the search."""
+COUNTER_ATTEMPTS = 64
+"""The unrefuted ones among them that the solver gets."""
+COUNTER_RESOURCES = 3_000_000
+"""The resources after which no further guess about a counter is tried for one property."""
 EXAMPLE_KEYS = 3
 """The rows of each table, and the items of each List, in the state that a hint shows."""
+EXAMPLE_STEPS = 6
+"""The steps for which such a state is looked for."""
 EXAMPLE_BOUNDS = ((0, 3), (-9, 9), (-200, 200))
 """The ever wider ranges in which the numbers of that state are looked for."""
 EXAMPLE_TERMS = 20_000

@@ -57,6 +57,13 @@ class Example(NamedTuple):
     is_job: bool
 
 
+class Approximation(NamedTuple):
+    """A construct that the prover does not model exactly."""
+
+    what: str
+    span: Span | None
+
+
 class Obstacle(Frozen):
     """The reason why a property is not proved. It never means that the property is violated.
 
@@ -68,7 +75,7 @@ class Obstacle(Frozen):
     write in `handler`, and `suggestion` the source of a rule from which the property would follow.
 
     The step and the state may be shown only once a node has confirmed their `example`. If it does
-    not, the obstacle is the one in `otherwise`.
+    not, nobody knows whether the handler or the prover is at fault, and the `note` is shown.
     """
 
     kind: Literal["unmodelled", "limit", "consistency", "induction"]
@@ -80,7 +87,7 @@ class Obstacle(Frozen):
     suggestion: str = ""
     is_cut_short: bool = False  # whether a larger budget would allow further attempts
     example: Example | None = None
-    otherwise: Obstacle | None = None
+    note: Approximation | None = None
 
     def __reduce__(self) -> tuple[object, ...]:  # for the results of worker processes
         return Obstacle, tuple(getattr(self, name) for name in Obstacle.positional)

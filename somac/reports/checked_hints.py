@@ -42,16 +42,12 @@ def with_checked_hints(
 
 
 def _confirmed(program: Program, manifest: Manifest, name: str, hint: Obstacle) -> Obstacle:
-    """Return a hint if its call breaks the property on the runtime, or else the true cause."""
-    if hint.example is None or hint.otherwise is None:
-        return replace(hint, step="", state=())
-    with closing(ProgramExplorer(program, manifest)) as explorer:
-        with explorer.model(ONE_NODE, explorer.props.all) as model:
-            result = ExampleRunner(model).run(hint.example, name)
-        excluding = [prop for prop in explorer.props.all if prop.name == result.excluded_by]
-    if result.breaks_rule:
-        return hint
-    if excluding and result.excluded_by != name:
-        message = f'the prover cannot use "{result.excluded_by}", which excludes its counterexample'
-        return Obstacle("unmodelled", message, excluding[0].location)
-    return hint.otherwise
+    """Return a hint with its call and state only if they break the property on the runtime."""
+    if hint.example is not None:
+        with (
+            closing(ProgramExplorer(program, manifest)) as explorer,
+            explorer.model(ONE_NODE, explorer.props.all) as model,
+        ):
+            if ExampleRunner(model).breaks(hint.example, name):
+                return replace(hint, note=None)
+    return replace(hint, step="", state=())

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections, stated_rules
+from ..frontend.source import Span
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from ..resolve.access.policies import policies_of
 from ..resolve.annotations.scale_settings import consistency_of
@@ -143,6 +144,8 @@ def _with_findings(
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     selected = (item for item in searched.findings if _is_selected(item, selection))
     findings = [judge.decide(item) for item in selected if is_complete or item.stuck]
+    if not report.is_short:
+        findings += judge.open_rules(findings)
     if not selection.skipped_rules:  # The advice is about all rules of a cell.
         report = replace(report, advice=(*report.advice, *judge.weaker_levels(findings)))
     return with_blocked_entities(
@@ -280,7 +283,38 @@ class _Judge:
                 return replace(plain, remarks=(("budget", _ON_REQUEST),))
         if proof is None or proof.obstacle is None:
             return plain
+        if plain.verdict == INCONCLUSIVE:
+            plain = self._at_suspect(plain, proof.obstacle)
         return replace(plain, remarks=tuple(_hints(proof.obstacle, is_enforced)))
+
+    def _at_suspect(self, finding: TracedFinding, obstacle: Obstacle) -> TracedFinding:
+        """Point at the handler at which the proof fails, if the search blames another one."""
+        missed = finding.location
+        if not obstacle.handler or missed is None or missed == finding.declared:
+            return finding
+        handlers = (x for cell in self._program.all_cells for x in sections(cell, n.Handler))
+        for span in (handler.span for handler in handlers if handler.name == obstacle.handler):
+            if span.source.path == missed.source.path and span.start <= missed.start < span.end:
+                return finding
+        sentence = f"`{obstacle.handler}` may break it, and {finding.sentence}"
+        return replace(finding, sentence=sentence, location=obstacle.span or missed)
+
+    def open_rules(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Return a warning for each property that a long search leaves merely tested.
+
+        A short search warns of the code that it has missed. Reaching that code decides nothing, so
+        a longer search must not make the report quieter.
+        """
+        warnings = []
+        for finding in findings:
+            proof = self._proofs.get(finding.prop)
+            if finding.verdict == TESTED and finding.status == "pass" and proof and proof.obstacle:
+                sentence = f'"{finding.prop}" has neither a proof nor a counterexample'
+                if proof.obstacle.handler:
+                    sentence += f": `{proof.obstacle.handler}` may break it"
+                location = proof.obstacle.span or finding.declared
+                warnings.append(Finding("warning", sentence, location=location, counted=False))
+        return warnings
 
     def with_requirement(self, found: Finding) -> Finding:
         """Make a property fail that lacks the proof that the user requires."""
@@ -357,12 +391,20 @@ def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
         yield "enforcement", "still checked at commit, because the proof assumes valid stored data"
 
 
+def _line(span: Span | None) -> str:
+    return f" ({span.source.path}:{span.line})" if span else ""
+
+
 def _hints(obstacle: Obstacle, is_enforced: bool = False) -> Iterator[Remark]:
     """Say why there is no proof, and for a failed induction what would give one."""
     span = obstacle.span
     if obstacle.kind != "induction" or not obstacle.step:
-        line = f" ({span.source.path}:{span.line})" if span else ""
-        yield "hint", f"no proof, because {obstacle.message}{line}"
+        hint = f"no proof, because {obstacle.message}{_line(span)}"
+        if note := obstacle.note:
+            hint += (
+                f"; if it cannot, note that the prover approximates {note.what}{_line(note.span)}"
+            )
+        yield "hint", hint
     else:
         line = f" at {span.source.path}:{span.line}" if span else ""
         rows = f"where {', '.join(obstacle.state)}" if obstacle.state else "that has no rows for it"

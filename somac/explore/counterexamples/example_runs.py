@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.model.stored_types import TypeName, parse_type
@@ -27,13 +27,6 @@ LAST_ID = 1_000_000
 _UNTYPED = TypeName("Any")
 
 
-class ExampleResult(NamedTuple):
-    """Whether a call has broken its rule, or else a rule that its state breaks already."""
-
-    breaks_rule: bool
-    excluded_by: str = ""
-
-
 class ExampleRunner:
     """Runs examples on a model node that checks all properties."""
 
@@ -42,16 +35,15 @@ class ExampleRunner:
         self._app = model.world.app
         self._generator = ArgumentGenerator(self._app.spec.types, IdentifierPool())
 
-    def run(self, example: Example, rule: str) -> ExampleResult:
+    def breaks(self, example: Example, rule: str) -> bool:
+        """Return whether the state satisfies all rules, and the call then breaks this one."""
         state = self._state(example)
-        if state is None:
-            return ExampleResult(False)
-        if broken := self._broken(state):
-            return ExampleResult(False, broken[0])
+        if state is None or self._broken(state):
+            return False
         callers = [self._caller(example.caller)]
         if example.is_job:  # It may have kept rights that its user no longer has.
             callers.append(SYSTEM)
-        return ExampleResult(any(self._breaks(example, state, x, rule) for x in callers))
+        return any(self._call_breaks(example, state, x, rule) for x in callers)
 
     def _broken(self, state: State) -> list[str]:
         return [prop.name for prop, _ in self._model.decided(state) if not prop.is_goal]
@@ -126,7 +118,7 @@ class ExampleRunner:
         known = [role for role in roles if isinstance(role, str)] if isinstance(roles, list) else []
         return Identity(name, known, self._world.claims_of(name))
 
-    def _breaks(self, example: Example, state: State, caller: Identity, rule: str) -> bool:
+    def _call_breaks(self, example: Example, state: State, caller: Identity, rule: str) -> bool:
         world, cell = self._world, self._cell(example.cell)
         info = cell.soma_handlers[example.handler]
         args = []

@@ -41,6 +41,12 @@ class _Parts:
                 item = value.item(key) if ITEM in steps else v.NOTHING  # It may be a List again.
                 self.items.append((value.member(key), _Parts(item, paths, (*path, ITEM))))
 
+    def drop_absent_fields(self) -> None:
+        """Forget the fields that the value's type lacks, whose paths belong to other values."""
+        self.fields = {name: x for name, x in self.fields.items() if x.value.may_be(*v.PRESENT)}
+        for inner in (*self.fields.values(), *(item for _, item in self.items)):
+            inner.drop_absent_fields()
+
     def terms(self) -> Iterator[Term]:
         value = self.value
         yield from (*value.cases.values(), value.number, value.atom, value.truth, value.size)
@@ -65,8 +71,12 @@ class ExampleValues:
                     row = stored_row(context.types, BEFORE, table, key)
                     self._rows.append((table, key, _Parts(row, paths)))
         # The arguments of a job are the fields of its row.
-        paths = _with_parents(x.path[first:] for x in self._symbols for first in (0, 1))
+        parts = [x for x in self._symbols if x.part]  # The path of another symbol names no field.
+        paths = _with_parents(x.path[first:] for x in parts for first in (0, 1))
         self._args = [_Parts(arg, paths) for arg in step.args]
+        if step.is_call:
+            for arg in self._args:
+                arg.drop_absent_fields()
         caller = step.run.caller
         request = caller.request if caller else v.NULL
         self._caller = _Parts(request, {(".user",), (".roles",), (".roles", ITEM)})

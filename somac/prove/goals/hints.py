@@ -10,7 +10,7 @@ from ..invariants.descriptions import Model, RulePrinter, describe_failure
 from ..invariants.properties import KEY, Property
 from ..invariants.queries import GOAL, Fact, GroundQuery, InductionQuery
 from ..memory_model.tables import Table
-from ..results import Obstacle
+from ..results import Approximation, Obstacle
 from ..smt import terms as t
 from ..smt.solver import Solver
 from ..smt.terms import Term
@@ -39,19 +39,22 @@ def explain(
     sums = t.subterms(term for term in t.subterms([query.after[0]]) if term.op == "sum")
     symbols = (term.data for term in (*involved, *sums) if term.op == "apply")
     names = {one.version if one.role == "column" else one.name for one in symbols}
+    message = may_break(step)
+    write = culprit(rule, step, involved, model) if step.body else rule.span
     # Later gaps are often operations on the result of the first.
     for gap in (gap for name, gap in (rule.run.gaps | step.run.gaps).items() if name in names):
-        message = f"the prover does not model {gap.what}"
-        return Obstacle("unmodelled", message, gap.span, call, state, handler)
+        note = Approximation(gap.what, gap.span)
+        return Obstacle("unmodelled", message, write, call, state, handler, note=note)
     if step.fills is not None:
         advice = "" if rule.enforced else ": mark it `[enforced]`, or constrain the slot's type"
-        return Obstacle("induction", f"{step.name} may break it{advice}", rule.span)
-    if step.body is None:
-        return Obstacle("induction", f"{step.name} may break it", rule.span, call, state)
-    message = f"the prover cannot show that `{step.name}` preserves it"
-    return Obstacle(
-        "induction", message, culprit(rule, step, involved, model), call, state, handler
-    )
+        return Obstacle("induction", f"{message}{advice}", rule.span)
+    return Obstacle("induction", message, write, call, state, handler)
+
+
+def may_break(step: Step) -> str:
+    """Return all that a failed induction shows, until a node confirms its example."""
+    name = step.name if step.body is None else f"`{step.name}`"
+    return f"{name} may break it"
 
 
 def culprit(rule: Property, step: Step, involved: list[Term], model: Model) -> Span | None:

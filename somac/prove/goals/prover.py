@@ -10,11 +10,14 @@ import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
-from itertools import islice
+from functools import partial
+from itertools import chain, islice
 
 from ..invariants.cones import merged
+from ..invariants.counters import CounterGuesses
 from ..invariants.facts import FactFinder
 from ..invariants.induction import FAILURES, Duty, Induction, Lemma
 from ..invariants.lemmas import Lemmas, NewSolver
@@ -25,6 +28,8 @@ from ..invariants.relations import Relations
 from ..invariants.row_facts import unique_facts
 from ..limits import (
     CONE_TABLES,
+    COUNTER_RESOURCES,
+    EXAMPLE_STEPS,
     FACTS,
     FEW_FACTS,
     HELPERS,
@@ -33,10 +38,11 @@ from ..limits import (
     WIDE_CONE_TABLES,
 )
 from ..memory_model.context import Context
-from ..results import ConcurrentSearch, Obstacle
+from ..results import ConcurrentSearch, Obstacle, SeenState
 from ..smt import terms as t
 from ..smt.reply_cache import Replies, ReplyCache
 from ..smt.solver import Solver
+from ..smt.terms import Term
 from ..smt.workers import CRASHED, in_parallel
 from ..symbolic.execution import Unmodelled
 from ..symbolic.steps import Step
@@ -68,6 +74,7 @@ class Outcome:
     spent: int = 0  # by all attempts so far
     loop: str = ""  # at whose head the property fails
     step: int | None = None  # the index of the step after which it fails
+    counters: list[Fact] = field(default_factory=list)  # lemmas that a hint must respect
 
     @property
     def is_limited(self) -> bool:
@@ -135,6 +142,8 @@ class Prover:
         """Apply ever costlier methods, for as long as a goal is open."""
         yield from self._round(self._alone, self._hopeful())
         yield from self._with_shared_lemmas(search)
+        if self._effort == Effort.FULL and self._explains:  # A policy needs no counter.
+            yield from self._with_stored_counters(search)
         if self._effort >= Effort.FEW_LEMMAS and self._pursued():
             if search:
                 search.continue_for_unproved()
@@ -468,6 +477,67 @@ class Prover:
                 best = found  # Its counterexample satisfies all that is known.
         return best
 
+    # --- Stored counters --------------------------------------------------------------------------
+
+    def _with_stored_counters(self, search: ConcurrentSearch | None) -> Outcomes:
+        """Attempt the open rules with lemmas about counters, which have a budget of their own."""
+        tasks = self._counter_tasks()
+        while tasks:
+            states = search.states() if search else []
+            yield from self._round(partial(self._with_counters, states), tasks)
+            tables = {name for prop in tasks if prop.number in self.proved for name in prop.tables}
+            yield from self._with_each_other()
+            # A rule may need both a counter and a rule that has just been proved.
+            tasks = [prop for prop in self._counter_tasks() if not tables.isdisjoint(prop.tables)]
+
+    def _counter_tasks(self) -> list[Property]:
+        goals = (prop for prop in self._goals if self._allowances.get(prop) != ONE_ATTEMPT)
+        wanted = {*goals, *self._pursued()}
+        rules = (prop for prop in self._hopeful() if prop in wanted and not prop.is_reference)
+        return [prop for prop in rules if prop.name not in self._rejecting]
+
+    def _with_counters(
+        self, states: Sequence[SeenState], prop: Property, solver: Solver
+    ) -> Outcome:
+        """Prove what each counter counts, until the property follows."""
+        failure = self._open[prop]
+        certain = tuple(fact for fact in self._helpers(prop) if fact.is_given or fact.is_rejected)
+        plain = tuple(filter(_is_plain, certain))
+        proofs: dict[Fact, list[Fact]] = {}
+        for own, *premises in self._counter_proofs(states, prop, plain, solver):
+            lemma = replace(own, rule=None, is_counter=True)
+            proofs[replace(lemma, is_given=True)] = [lemma, *premises]
+            for helpers in dict.fromkeys((plain, certain)):
+                outcome = self._with_cheap(_stand_in(prop), [*proofs, *helpers], solver)
+                if outcome.obstacle is None:
+                    used = (proofs.get(fact, [fact]) for fact in outcome.used)
+                    return Outcome(used=list(chain.from_iterable(used)))
+                if not outcome.is_limited:
+                    failure = outcome
+        return replace(failure, counters=[facts[0] for facts in proofs.values()])
+
+    def _counter_proofs(
+        self, states: Sequence[SeenState], prop: Property, helpers: Sequence[Fact], solver: Solver
+    ) -> Iterator[list[Fact]]:
+        """Yield the first guess about each counter that holds, followed by its premises.
+
+        Each guess has its own induction, because the sums of one would crowd out those of another.
+        """
+        suspect = self._open[prop].step
+        if suspect is None:
+            return
+        cone = self._cone(prop, 1)
+        counters = CounterGuesses(self._context, self._steps, cone, prop.violation, states)
+        limit = solver.spent + COUNTER_RESOURCES
+        for guesses in counters.by_counter(self._steps[suspect]):
+            for guess in guesses:
+                if solver.spent > limit:
+                    return
+                outcome = self._with_cheap(_stand_in(prop, guess), helpers, solver)
+                if outcome.obstacle is None:
+                    yield outcome.used
+                    break
+
     # --- Guessed lemmas ---------------------------------------------------------------------------
 
     def _search(self, prop: Property, solver: Solver) -> Outcome:
@@ -523,18 +593,21 @@ class Prover:
         return replace(outcome, obstacle=replace(outcome.obstacle, suggestion=text))
 
     def _with_example(self, prop: Property, solver: Solver) -> Outcome:
-        """Replace the state of a failed induction by one that a node can try, or by the cause."""
+        """Replace the state of a failed induction by one that a node can try."""
         outcome = self._open[prop]
         hint = outcome.obstacle
         if hint is None or outcome.step is None or hint.kind != "induction" or not hint.handler:
             return outcome
         unproved = [x for x in (*self._open, *self._violated) if x is not prop and not x.change]
         with suppress(Unmodelled, *FAILURES):
-            better = self._missing_premise(prop, unproved, solver) or self._example_or_cause(
+            better = self._missing_premise(prop, unproved, solver) or self._example(
                 prop, self._steps[outcome.step], unproved
             )
-            if better is not None:
-                hint = replace(better, handler=hint.handler, suggestion=hint.suggestion)
+            if better is None:
+                hint = replace(hint, note=imprecision.of_proof(self._steps[outcome.step], prop))
+            else:
+                handler = better.handler or hint.handler
+                hint = replace(better, handler=handler, suggestion=hint.suggestion)
         return replace(outcome, obstacle=hint)
 
     def _missing_premise(
@@ -555,26 +628,48 @@ class Prover:
                 return Obstacle("induction", message, other.span)
         return None
 
-    def _example_or_cause(
-        self, prop: Property, step: Step, unproved: Sequence[Property]
+    def _example(
+        self, prop: Property, suspect: Step, unproved: Sequence[Property]
     ) -> Obstacle | None:
-        body = step.body
-        if body is None or body.handler is None or self._context.program.is_generated(body.name):
-            return None  # Only the runtime can start a timer or a step of a workflow.
+        """Return a small state from which the `suspect`, or else another step, breaks a property.
+
+        An induction ends at its first failure, which may hide a real fault in a later step.
+        """
+        if not self._is_callable(suspect):
+            return None
         facts = [_fact(prop), *self._lemmas.proved.values(), *self._unique]
+        facts += self._open[prop].counters
         facts += (used[0] for used in self.proved.values())
         others = (*unproved, *(other for other in self._spare if other.is_foreign_key))
         facts += (replace(_fact(other), is_rejected=other.is_checked) for other in others)
         facts = [facts[0], *(fact for fact in facts[1:] if fact.scope in ("states", "unique"))]
-        # Earlier queries would influence the model, and the cache decides which of them have run.
-        hint = small_example(self._context, step, prop, facts, self._new_solver())
-        if hint is None:
-            return imprecision.of_proof(step, prop)
-        return replace(hint, otherwise=imprecision.of_example(self._context, step, prop, hint.span))
+        later = self._steps[self._steps.index(suspect) + 1 :]
+        writers = [x for x in later if x.may_write(prop.tables) and self._is_callable(x)]
+        for step in (suspect, *writers)[:EXAMPLE_STEPS]:
+            # Earlier queries would influence the model, and the cache decides which have run.
+            if hint := small_example(self._context, step, prop, facts, self._new_solver()):
+                return replace(hint, note=imprecision.of_example(self._context, step, prop))
+        return None
+
+    def _is_callable(self, step: Step) -> bool:
+        """Only the runtime can start a timer or a step of a workflow."""
+        body = step.body
+        return bool(body and body.handler and not self._context.program.is_generated(body.name))
 
 
 def _fact(prop: Property) -> Fact:
     return Fact(prop.violation, rule=prop.number, scope="changes" if prop.change else "states")
+
+
+def _stand_in(prop: Property, lemma: Term | None = None) -> Property:
+    """Return a property, or a lemma for it, whose attempts do not use up its allowance."""
+    goal = copy(prop)
+    goal.enforced = False
+    if lemma is not None:
+        goal.violation = lemma
+        goal.tables = frozenset(t.tables_of(lemma))
+        goal.change = None
+    return goal
 
 
 def _is_plain(fact: Fact) -> bool:

@@ -27,7 +27,7 @@ from ..symbolic.axioms import axioms
 from ..symbolic.execution import Checkpoint
 from ..symbolic.steps import Step
 from .example_values import ExampleValues
-from .hints import culprit
+from .hints import culprit, may_break
 
 _FINITE = ("slot", "log", "machine", "jobs")
 """The kinds of table with a few rows. Any number of ids may have been drawn."""
@@ -71,7 +71,7 @@ def small_example(
     example = values.example(model)
     return Obstacle(
         "induction",
-        f"it may not hold after `{step.name}`",
+        may_break(step),
         culprit(rule, step, involved, model),
         _call_text(context, step, example),
         describe_failure(step, shown, model, tables, rule.uses_id)[1],

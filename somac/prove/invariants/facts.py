@@ -302,7 +302,7 @@ def _of_totals(
         location.amount for location in locations if location.is_number and location.key is KEY
     )
     for bound in t.subterms(rules):
-        if bound.op == "<=" and bound.free <= {KEY} and _is_about_state(bound):
+        if bound.op == "<=" and bound.free <= {KEY} and is_about_state(bound):
             for reserve in reserves:
                 total = t.total(position, t.substitute(reserve, KEY, position))
                 extra = reserve if bound.free else total
@@ -332,13 +332,14 @@ def _generalized(test: Term) -> Iterator[Term]:
     for key in keys:
         if key.op != "variable" or key in test.free:
             found = t.replace(test, amounts if key.op == "constant" else {**amounts, key: KEY})
-            if found.free <= {KEY} and _is_about_state(found):
+            if found.free <= {KEY} and is_about_state(found):
                 yield found
-    if not test.free - {KEY} and test.height and _is_about_state(found := t.replace(test, amounts)):
+    if not test.free - {KEY} and test.height and is_about_state(found := t.replace(test, amounts)):
         yield found
 
 
-def _is_about_state(test: Term) -> bool:
+def is_about_state(test: Term) -> bool:
+    """Return whether a term depends on stored data, and on nothing else."""
     symbols = [term.data for term in t.subterms([test]) if term.op == "apply"]
     is_closed = all(one.role in ("column", "pure") and not one.version for one in symbols)
     is_closed &= all(one.part != v.IDENTITY for one in symbols)  # Stored data has none to validate.

@@ -19,7 +19,7 @@ from ..memory_model.tables import Table
 from ..smt import terms as t
 from ..smt.digests import digest_of, fields_digest, term_digest
 from ..smt.solver import Script, Solver, SolverError
-from ..smt.sums import Sums
+from ..smt.sums import Sums, compared_keys
 from ..smt.terms import TRUE, Path, Symbol, Term
 from ..symbolic.axioms import axioms
 from ..symbolic.execution import Checkpoint, Obligation
@@ -54,6 +54,7 @@ class Fact:
     scope: Literal["states", "changes", "loops", "unique"] = "states"
     loop: str = ""
     waived: frozenset[str] = frozenset()
+    is_counter: bool = False  # whether it relates a stored number to a total of rows
 
     @property
     def statement(self) -> Statement:
@@ -243,6 +244,8 @@ class InductionQuery:
             for term in terms.values():
                 sums.ground(term)
         required += sums.comparisons(in_goal)
+        counters = [at for at in bits(used) if self._facts[at].is_counter]
+        required += sums.signs(row[at] for _, row in rows for at in counters if at in row)
         uses = _uses(required)
         rows += self._rows(used, {key: uses[key] for key in sums.witnesses if key in uses})
         of_rows = mask_of(
@@ -334,6 +337,10 @@ def _uses(terms: list[Term]) -> dict[Term, set[str]]:
             uses.setdefault(term.args[0], set()).add(term.data.name)
         elif term.op == "=" and term.free and term.args[0].sort == "String":
             uses.update({arg: set() for arg in term.args if not arg.free and arg not in uses})
+    for total in (term for term in t.subterms(terms) if term.op == "sum"):
+        # A write takes the old row out of a sum, even if the step has not read that row.
+        for key in compared_keys(total):
+            uses.setdefault(key, set()).update(t.tables_of(total))
     return uses
 
 

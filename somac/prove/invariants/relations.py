@@ -223,6 +223,25 @@ def _likeliest(guesses: Sequence[_Guess]) -> list[_Guess]:
     return sorted(tight, key=lambda guess: guess.evidence, reverse=True)[:RELATIONS]
 
 
+def is_seen(context: Context, fact: Term, states: Sequence[SeenState]) -> bool:
+    """Return whether a fact holds in one of the states, at the key of one of its rows."""
+    tables = [context.tables.by_name[name] for name in t.tables_of(fact)]
+    parts = {term.data.part for term in t.subterms([fact]) if t.has_role(term, "column")}
+    if parts & {"size", "member"} or any(x.kind not in ("slot", "machine") for x in tables):
+        return False  # The states record neither Lists nor logs.
+    formula = formula_of(context, fact)
+    keyed = Fact(fact).keyed
+    for state in states:
+        rows = {table.name: state.get(context.tables.label(table), {}) for table in tables}
+        value = FormulaEvaluator({name: _SeenTable(rows[name]) for name in rows}).value
+        keys = [key for name in keyed for key in rows[name]] if keyed else [""]
+        for key in keys:
+            with suppress(*_CANNOT_EVALUATE):
+                if value(formula, {KEY.data: key}):
+                    return True
+    return False
+
+
 def _observe(
     context: Context, slot: Table, terms: Sequence[Term], states: Sequence[SeenState]
 ) -> list[dict[Term, Any]]:

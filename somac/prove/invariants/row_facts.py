@@ -214,6 +214,18 @@ class Flows:
         """Return the amounts in the row at `KEY`."""
         return [column for column in self._contents(table) if column.sort != "String"]
 
+    def keys(self, source: Table, target: Table) -> list[Term]:
+        """Return the keys of `target` to which the row of `source` at `KEY` may refer."""
+        references = filter(_is_plausible, self._references_from(source))
+        return [reference.key for reference in references if reference.target is target]
+
+    def null_tests(self, table: Table) -> Iterator[list[Term]]:
+        """Yield for each optional field the tests that it is `()`, and that it is not."""
+        for location in self._locations[table]:
+            is_null = location.value.is_(v.UNIT)
+            if is_null.op != "constant":
+                yield [is_null, t.not_(is_null)]
+
     def targets(self, table: Table) -> Iterator[tuple[Term, Term]]:
         """Yield the conditions that the row at `KEY` refers to another, and that this exists."""
         for reference in self._references_from(table):

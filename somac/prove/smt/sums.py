@@ -48,7 +48,9 @@ class Sums:
         sums += [self._cases(count) for term in sums for count in _occurrences(term)]
         for term in t.subterms(sums):
             if term.op == "sum":
-                self._keys.setdefault(domain_of(term), {}).update(dict.fromkeys(_compared(term)))
+                self._keys.setdefault(domain_of(term), {}).update(
+                    dict.fromkeys(compared_keys(term))
+                )
         for term in t.subterms(touched if self._keys else ()):
             for at, key in enumerate(term.args if term.op == "apply" else ()):
                 known = self._keys.get(domain_at(term, at))
@@ -156,6 +158,14 @@ class Sums:
                 facts += (self._exceeds(rest, None), self._exceeds(None, rest))
         return facts
 
+    def signs(self, terms: Iterable[Term]) -> list[Term]:
+        """Return the facts that a new rest in these terms is negative only if a summand is."""
+        known = self.count
+        for term in terms:
+            self.ground(term)
+        rests = [rest for rest in list(self._rests.values())[known:] if not _is_count(rest.body)]
+        return [self._exceeds(None, rest) for rest in rests[:INNER_SUMS]]
+
     def _of_occurrences(self, counts: list[_Rest]) -> Iterator[Term]:
         """Yield facts about the `counts` of one value: where it occurs, and where it repeats."""
         for rest in counts:
@@ -258,7 +268,7 @@ def domain_at(term: Term, at: int) -> str:
     return f"{term.data.name} {at}"
 
 
-def _compared(term: Term) -> Iterator[Term]:
+def compared_keys(term: Term) -> Iterator[Term]:
     """Yield the keys that the variable of a sum is compared with, such as those of writes."""
     for inner in t.subterms([term.args[1]]):
         if inner.op == "=" and term.args[0] in inner.args:

@@ -355,7 +355,9 @@ def test_a_construct_that_is_not_modelled_is_named():
         f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}", edition=None
     ).obstacle
     assert obstacle.kind == "unmodelled"
-    assert obstacle.span.source.text[obstacle.span.start : obstacle.span.end] == "x * x"
+    assert obstacle.message == "`f` may break it"
+    span = obstacle.note.span
+    assert span.source.text[span.start : span.end] == "x * x"
 
 
 def test_proofs_are_cached_until_their_dependencies_change():

@@ -299,7 +299,7 @@ def obstacles_of(body):
     diagnostics = check(loaded.program, Manifest())
     assert [one.message for one in diagnostics if one.severity is Severity.ERROR] == []
     proofs = Verdicts(ProgramModel(loaded.program, Manifest()), effort=Effort.CHEAP_FACTS).proofs()
-    return [proof.obstacle.message for proof in proofs if proof.obstacle]
+    return [(x.message, x.note and x.note.what) for proof in proofs if (x := proof.obstacle)]
 
 
 SLOWEST = (
@@ -324,4 +324,4 @@ def test_a_hint_names_no_construct_that_the_program_lacks(value):
     body = 'memory { m: Map<Int, Any> } rule "r" for x in m { x >= 0 }'
     body += f" on f(x: Map) {{ m.set(1, {value}) }}"
     [hint] = obstacles_of(body)
-    assert not any(word in hint for word in ("Float", "reduce", "Bytes"))
+    assert not any(word in str(hint) for word in ("Float", "reduce", "Bytes"))

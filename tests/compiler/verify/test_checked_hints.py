@@ -1,4 +1,4 @@
-"""A hint shows a state only if its call breaks the rule on the runtime, and otherwise the cause."""
+"""A hint shows a state only if its call breaks the rule on the runtime, and else the handler."""
 
 import re
 
@@ -88,7 +88,7 @@ OF_THE_MODEL = {
         POSITIVE + "on put(xs: List<Int>) { let a = 0  let b = 0\n"
         'for x in xs { a = a + 2 * x  b = b + x  tiers.set(("a", 2), a - 2 * b) }\n'
         'for x in xs { totals.set("a", tiers[("a", 2)] ?? 0) } }',
-        r"no invariant for this loop \(app.cell:1[67]\)",
+        r"the effect of a loop \(app.cell:1[67]\)",
     ),
     "another rule": (
         POSITIVE
@@ -99,10 +99,14 @@ OF_THE_MODEL = {
 }
 
 
+def findings_on(source, is_short=False):
+    program = load_text(source, "app.cell", edition="2028").program
+    budget = SearchBudget(0.1, is_short=is_short)
+    return with_verdicts(VerifyReport(), program, Manifest(), budget).findings
+
+
 def remarks_on(code):
-    program = load_text(PROGRAM % code, "app.cell", edition="2028").program
-    report = with_verdicts(VerifyReport(), program, Manifest(), SearchBudget(0.1))
-    return next(dict(finding.remarks) for finding in report.findings if finding.prop == "r")
+    return next(dict(x.remarks) for x in findings_on(PROGRAM % code) if x.prop == "r")
 
 
 @pytest.mark.parametrize("name", CONFIRMED)
@@ -115,11 +119,13 @@ def test_a_confirmed_state_is_shown_with_small_values(name):
 
 
 @pytest.mark.parametrize("name", OF_THE_MODEL)
-def test_without_such_a_state_the_cause_is_named(name):
+def test_without_such_a_state_the_handler_is_named(name):
     code, pattern = OF_THE_MODEL[name]
     hint = remarks_on(code)["hint"]
     assert re.search(pattern, hint), hint
     assert "from a state" not in hint
+    if name != "another rule":
+        assert hint.startswith("no proof, because `put` may break it (app.cell:")
 
 
 def test_no_rule_is_advised_that_is_not_proved_to_suffice():
@@ -136,3 +142,45 @@ def test_a_rule_that_holds_only_at_commit_is_no_premise_inside_a_loop():
         'tiers.set(("a", 1), if x == 7919 * 4001 { -1 } else { 0 }) } }'
     )
     assert "would follow" not in str(remarks_on(code))
+
+
+NOTES = """cell type Note { stars: Int }
+cell Notes {
+    memory { notes: Map<Int, Note> [persistent]  owners: Map<String, Map> [persistent] }
+    %s
+}"""
+# False, but only beyond the rows of an example and the calls of a search.
+FEW_NOTES = """rule "r" len(notes.values) <= 5000
+    on add() { require len(notes.values) <= 5000 else 409 "no"  notes.set(next_id(), { stars: 1 }) }
+"""
+UNREACHED = 'on clear(key: String) { if sha256(key) == "0" { notes.delete(1) } }'
+LATE = "on trim() { if len(notes.values) > 12 { notes.delete(1) } }"
+
+
+def test_a_real_fault_is_blamed_on_its_handler():
+    [finding] = findings_on(NOTES % (FEW_NOTES + UNREACHED), is_short=True)
+    assert dict(finding.remarks)["hint"] == "no proof, because `add` may break it (app.cell:5)"
+    assert finding.sentence.startswith("`add` may break it, and no explored call")
+    assert finding.location.line == 5
+
+
+@pytest.mark.parametrize("more", ["", UNREACHED, LATE], ids=["all", "never", "late"])
+def test_a_long_search_is_never_quieter_than_a_short_one(more):
+    """Whatever code either search reaches, the long one warns once of a rule that stays open."""
+    short, long = (
+        [x for x in findings_on(NOTES % (FEW_NOTES + more), is_short) if x.status != "pass"]
+        for is_short in (True, False)
+    )
+    assert len(short) <= len(long) == 1
+    assert "`add` may break it" in long[0].sentence
+
+
+def test_a_hint_shows_only_the_fields_that_an_argument_has():
+    code = """rule "r" [enforced, proved] for note in notes { note.stars >= 0 }
+    on own(name: String) { owners.set(name, { role: name }) }
+    on edit(name: String, change: Patch<Note>) {
+        require owners[name]?.role == "admin" else 403 "no"
+        notes.set(1, { stars: 0, ...change })
+    }"""
+    hint = dict(findings_on(NOTES % code)[0].remarks)["hint"]
+    assert re.search(r"`edit\([^{]*\{ stars: -\d, … \}\)`", hint), hint

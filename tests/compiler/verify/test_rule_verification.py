@@ -83,10 +83,10 @@ def test_a_failing_call_is_reported_until_it_is_fixed():
         return [(finding.sentence, finding.calls) for finding in report.findings]
 
     cache = ModelCache()
-    rule, failure = sentences("-")
+    rule, failure, unproved = sentences("-")
     cache = ModelCache(json.loads(json.dumps(cache.results)))
-    assert sentences("-") == [rule, failure]
-    assert sentences("+") == [rule]
+    assert sentences("-") == [rule, failure, unproved]
+    assert sentences("+") == [rule, unproved]
 
 
 def test_a_verdict_follows_its_python_code(monkeypatch, tmp_path):
