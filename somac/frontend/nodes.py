@@ -999,7 +999,7 @@ class Policy(Node):
 
 
 class Tenant(Node):
-    """`tenant org in slot { … }` (design/tenants.md). The row of its only range names the key.
+    """`tenant org in slot { … }` (design/tenant-isolation.md). The row of its range is the key.
 
     Loading turns `rows` into two private handlers, and leaves their names in `role` and `test`.
     """

@@ -56,7 +56,7 @@ HANDLER_ANNOTATIONS = {
     "status": "the status of a success",
     "max_body": "the route's limit on the body; its files are streamed",
     "effects": "this GET route or `authenticate` handler may write",
-    "per_user": "its checks are meant to count only the rows that the caller may read",
+    "per_user": "its checks and loops are meant only for the rows that the caller may read",
     "rate_limit": 'at most so many calls: `rate_limit(100, "1min", user)`',
 }
 CELL_ANNOTATIONS = {

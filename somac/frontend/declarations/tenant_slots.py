@@ -1,4 +1,4 @@
-"""Turns the slot property `tenant(org)` into a policy and enforced rules (design/tenants.md).
+"""Turns `tenant(org)` into a policy and enforced rules (design/tenant-isolation.md).
 
     pins: Map<Int, Pin> [tenant(org), references(note -> notes)]
 

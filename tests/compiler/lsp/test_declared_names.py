@@ -6,6 +6,7 @@ from somac.frontend.text_edits import Edit, apply_edits
 from somac.lsp.code_actions import quick_fixes, rename
 from somac.lsp.completion import complete_at
 from somac.lsp.documents import Document, analyze_document
+from somac.lsp.field_uses import FieldUses
 from somac.lsp.hover import hover
 from somac.lsp.outline import outline
 
@@ -83,3 +84,21 @@ def test_settings_are_symbols(tmp_path):
     assert "setting FEE: Int = 1" in hover(opened, use)
     assert "FEE" in [one.word for one in complete_at(opened, use)]
     assert outline(opened.exact.program)[0].name == "FEE"
+
+
+def test_a_tenant_is_renamed_and_outlined_as_it_is_written(document):
+    text = """cell type Note { team: Int }
+    cell Desk {
+        memory { orgs: Map<Int, Int>, notes: Map<Int, Note> [tenant(team)] }
+        tenant key in orgs { caller.claims.id == key }
+    }"""
+    document = Document(document.path, text)
+    document.take(analyze_document(document.path, text, {}))
+    index, program = document.exact.symbol_index, document.exact.program
+    for name in ("orgs", "key", "notes"):
+        changes = rename(index, index.at(document.path, text.index(name)).symbol, "new")
+        edits = (Edit(use.start, use.end, new) for use, new in changes)
+        assert apply_edits(text, edits) == text.replace(name, "new")
+    assert FieldUses(program, "team").owners_at(document.path, text.rindex("team"))
+    members = outline(program)[1].below
+    assert [entry.name for entry in members] == ["orgs", "notes", "tenant orgs"]
