@@ -46,9 +46,9 @@ def project(tmp_path):
     return tmp_path / "notebook"
 
 
-def test_every_property_is_proved(project):
+def test_every_property_is_proved_or_enforced(project):
     assert re.search(
-        r"✓ \d+ proved; 0 warnings, 0 failures",
+        r"✓ \d+ proved, \d+ enforced; 0 warnings, 0 failures",
         run_soma("verify", "--strict", cwd=project, timeout=None).check().out,
     )
 
