@@ -149,7 +149,7 @@ def measure_gin(rig, notes):
     rig.load_sql(url, GIN_INDEXES, {})
     disk_bytes = database_bytes(rig, "gin")
     with psycopg.connect(url, autocommit=True, prepare_threshold=None) as link:
-        link.execute("set enable_seqscan = off; set enable_indexscan = off")  # both are slower
+        link.execute("set enable_seqscan = off; set enable_indexscan = off")  # so that GIN is used
 
         def search(query):
             return link.execute(

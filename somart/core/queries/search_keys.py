@@ -52,6 +52,7 @@ class KeyOrder:
         self._route = route
         self._ranges = ranges
         self._width = width
+        self._room = min((wanted.index.room for wanted in ranges), default=0)
 
     def first_groups(self, keys: frozenset[str], limit: int) -> tuple[list[set[str]], bool]:
         """Return the groups of tied keys that end within `limit` keys, and whether more follow."""
@@ -74,10 +75,9 @@ class KeyOrder:
 
     def _rank(self, index: Index, entry: bytes) -> bytes:
         """Return the part of an entry that orders it. Values that are truncated alike tie."""
-        room = min(wanted.index.room for wanted in self._ranges)
         rank = b""
         for part in index.parts(entry)[-len(self._route.order or ()) :][: self._width]:
-            rank += part[:room]
-            if len(part) > room:
+            rank += part[: self._room]
+            if len(part) > self._room:
                 break
         return rank

@@ -15,6 +15,7 @@ from ....core.base import limits
 from ....core.storage.index_keys import successor
 from ....core.storage.indexes import HASH_BYTES, Index
 from ....core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
+from ..layout.index_schema import NO_VALUE
 from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable
 
@@ -100,15 +101,20 @@ class _EntryQuery:
         return self._query("soma.entries e", test, "e.entry")
 
     def of_keys(self, count: int) -> str:
-        """Return the query for the entries of the `count` keys that the page is `among`."""
-        keys = self._page.listed_keys()
+        """Return the query for the entries of the `count` keys that the page is `among`.
+
+        It needs no rows, since the keys are of rows that have not expired.
+        """
+        page, keys = self._page, self._page.listed_keys()
         if count >= limits.SEARCH_RARE_ENTRIES:
             # Without `is true` this would be a join, which might not keep the range's order.
-            return self.in_order(f"(substr(e.owner, {_ID_BYTES + 1}) in ({keys})) is true")
-        owned = f"select * from soma.entries where owner = {bytes_literal(self._id)} || listed_key"
-        entries = f"""(select owned.* from ({keys}) keys, lateral ({owned} offset 0) owned
-            order by entry {self._page.direction} offset 0) e"""
-        return self._query(entries, "true", "e.entry")
+            source = f"soma.entries where (substr(owner, {_ID_BYTES + 1}) in ({keys})) is true"
+        else:
+            owned = f"soma.entries where owner = {bytes_literal(self._id)} || listed_key"
+            source = f"({keys}) keys, lateral (select entry from {owned} offset 0) e where true"
+        return f"""select substr(entry, {_ID_BYTES + 1}), 0::bigint, {NO_VALUE} from {source}
+            and entry >= {self._low} and entry < {self._high}
+            order by entry {page.direction} limit {page.limit or "all"}"""
 
     def from_shortest(self, others: Intersection) -> str:
         """Return the query that starts from the shortest range."""
