@@ -16,7 +16,7 @@ from somart.core.model.index_spec import parse_index
 from somart.core.model.slot_properties import SlotRules
 from somart.core.storage.cursor import Cursor, count, groups
 from somart.core.storage.index_keys import encode_value
-from somart.core.storage.index_ranges import IndexUnusable, select
+from somart.core.storage.index_ranges import IndexUnusable, intersected, select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.interface import RunPlan
 from somart.core.storage.overlay import Overlay
@@ -211,3 +211,21 @@ def test_a_write_that_changes_a_page_conflicts_on_every_replica(kind, rest):
         outcomes[conflicts] += 1
         assert read(rows.begin()) == before or (conflicts and reader.base.reads.conflict())
     assert outcomes[False] > outcomes[True] > 0
+
+
+def test_a_write_that_changes_a_key_set_conflicts_on_every_replica():
+    index, rng = index_of(".g:Int, .words|items:String"), Random(0)
+    wanted = intersected(select(index, [0], [("starts_with", "a")]), 1, ["b"], ["a"])
+    rows, changes = Rows(index.text), 0
+    for _ in range(200):
+        reader = rows.begin()
+        before = reader.read_index(rows.table, wanted.reading("key_set"))
+        (span,) = [part.span() for part in reader.base.reads.parts]
+        row = {"g": rng.randrange(2), "words": rng.sample(["a", "ab", "b", "c"], 2)}
+        key = rng.choice("klmn")
+        rows.commit({key: rng.choice([row, row, None])})
+        is_changed = rows.begin().read_index(rows.table, wanted.reading("key_set")) != before
+        assert is_changed == (reader.base.reads.conflict() is not None)
+        assert span.conflicts_with(key, rows.table.entry(key), None) or not is_changed
+        changes += is_changed
+    assert changes > 10
