@@ -77,6 +77,8 @@ class CounterGuesses:
         conditions = [suspect.result.condition, *(x.guard for x in suspect.run.now.writes)]
         tested = self._read.union(map(at_key, t.subterms(conditions)))
         for counter in sorted(self._counters(), key=lambda counter: counter.column not in tested):
+            if counter.column not in tested and not self._rule.height:
+                return  # Neither the failure nor a total depends on the remaining ones.
             guesses = dict.fromkeys(islice(self._guesses(counter), COUNTER_GUESSES))
             unrefuted = (x for x in guesses if not is_seen(self._context, x, self._states))
             yield islice(unrefuted, COUNTER_ATTEMPTS)
