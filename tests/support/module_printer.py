@@ -146,6 +146,8 @@ def _plain_section(section: n.Section, indent: int) -> str:
             word = "policy" if isinstance(section, n.Policy) else "rule"
             marks = f" [{', '.join(annotations)}]" if annotations else ""
             return f"{word} {quoted(name)}{marks} {_expr(value, indent)}"
+        case n.Tenant(slot, n.ForRows((head,), _, body)):
+            return f"tenant {head.row.name} in {slot} {ExpressionPrinter(indent).block(body)}"
         case n.Migration(number, steps, hold, same, skip_rules):
             notes = ["hold"] * hold + ["skip_rules"] * skip_rules
             notes += [f"same({quoted(a)}, {quoted(b)})" for a, b in same]

@@ -476,6 +476,18 @@ EDITS = [
         {"public ]": 'max_body("2MiB"), public]'},
     ),
     Edit("versioned files", n.Memory, "scans", {"[public, p": "[versioned, public, p"}, MISPLACED),
+    Edit(
+        "declared tenant",
+        n.Tenant,
+        "claims",
+        {"notes: Map": "teams: Map<String, Int> [persistent]\n notes: Map"}
+        | {"]\n        marks:": ", tenant(tenant)]\n        marks:"}
+        | _before(
+            "sections",
+            "tenant key in teams { key == caller.claims.tenant }\n"
+            'policy "teams are fixed" [write] for seats in teams { false }',
+        ),
+    ),
 ]
 
 

@@ -287,3 +287,29 @@ def test_the_formatter_knows_the_declaration():
     ).text
     assert "[tenant(_key[0])]" in text
     assert "    tenant o in m { f(o) }\n" in text
+
+
+def test_proofs_assume_the_rules_of_a_tenant_and_reports_omit_them(soma_on, tmp_path):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    text = """cell type Claims { org: Int }
+        cell type Pin { org: Int, note: Int }
+        cell A [user] {
+            memory {
+                orgs: Map<Int, Int> [persistent]
+                notes: Map<Int, Int> [persistent, tenant(_value)]
+                pins: Map<Int, Pin> [persistent, tenant(org), references(note -> notes)]
+                audits: Map<Int, Bool> [persistent, public]
+            }
+            tenant org in orgs { caller.claims.org == org }
+            policy "fixed" [write] for seats in orgs { false }
+            rule "audits pass" [proved] for passed in audits { passed }
+            on note(id: Int, org: Int) [PUT "/notes"] { notes.set(id, org) }
+            on pin(id: Int, row: Pin) [PUT "/pins"] { pins.set(id, row) }
+            on audit(id: Int) [PUT "/audits", role(admin), bypass_policies] {
+                let row = pins[id] ?? fail(404, "no pin")
+                audits.set(id, notes[row.note] == row.org)
+            }
+        }"""
+    report = soma_on(text, "verify").check().out
+    assert "audits pass (proved)" in report
+    assert not re.search(r"within one tenant|pins\.org|notes\._value", report)
