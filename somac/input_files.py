@@ -35,6 +35,11 @@ def changed_paths(digests: Digests) -> list[str]:
     return [path for path, digest in digests.items() if digest_of(path) != digest]
 
 
+def access_path(program: str | Path) -> Path:
+    """Return the path of a program's access file. Several programs may share a directory."""
+    return Path(program).with_suffix(".access.toml")
+
+
 def sources_in(folder: Path) -> list[Path]:
     """Return the files that an import of `folder` loads, sorted by name."""
     return sorted(filter(Path.is_file, folder.glob(f"*{_SUFFIX}")))

@@ -526,6 +526,20 @@ def repl() -> None:
 
 
 @app.command()
+def access(
+    file: File = None,
+    write: Annotated[
+        bool,
+        typer.Option("--write", help="Record the table, so that wider access fails `verify`."),
+    ] = False,
+) -> None:
+    """Show who can read and write each slot."""
+    from .verify_commands.access import show_access
+
+    _done(show_access(program_path(file), write))
+
+
+@app.command()
 def doc(
     file: File = None,
     out: Annotated[

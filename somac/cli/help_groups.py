@@ -8,7 +8,7 @@ from typer.core import TyperGroup
 
 SECTIONS = {
     # Scripts that parse the help look for the heading "Commands", so the everyday ones have it.
-    "Commands": "new check test verify run serve build",
+    "Commands": "new check test verify access run serve build",
     "Editing": "init fix fmt lint repl lsp",
     "Documentation": "language explain doc openapi describe",
     "Debugging": "simulate replay",

@@ -14,6 +14,7 @@ from ..frontend.syntax.comments import comment_above
 from ..frontend.syntax.printer import expr_text, signature_text, type_text
 from ..resolve.annotations.routes import unrouted_handlers
 from ..resolve.code.effects import describe_effects
+from ..verify.access_table import AccessTable, Line
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
 from .state_diagram import render_diagram
@@ -23,7 +24,7 @@ _BEHIND = re.compile(r"[ \t]*//(.*)")
 _MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
 
 
-def program_page(program: Program, title: str) -> SitePage:
+def program_page(program: Program, title: str, access: AccessTable | None = None) -> SitePage:
     """Build a program's documentation page, omitting private handlers and test cells."""
     program = without_migration_files(without_generated_code(program))
     machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
@@ -35,6 +36,8 @@ def program_page(program: Program, title: str) -> SitePage:
         for one in program.settings.values()
     ]:
         blocks += ["## Settings", _table(("variable", "description"), settings)]
+    if access is not None:
+        blocks += _access(access)
     for cell in program.live:
         blocks += _cell(program, cell, machines)
     blocks += _types(program)
@@ -42,6 +45,20 @@ def program_page(program: Program, title: str) -> SitePage:
     return SitePage(
         "index", title, markdown, images=False, drawings=tuple(map(render_diagram, machines))
     )
+
+
+def _access(table: AccessTable) -> Iterator[str]:
+    def row(line: Line) -> list[str]:
+        who = ", ".join(map(str, line.grants)) or "nobody"
+        return [*map(_escape_markdown, (line.route, line.slot, ", ".join(line.operations), who))]
+
+    heads = ("route", "slot", "operations", "who")
+    yield "## Access"
+    yield "The policies allow this, through any route:"
+    yield _table(heads, [row(line) for line in table.lines() if not line.route])
+    if routes := [row(line) for line in table.lines() if line.route]:
+        yield "These routes also serve callers whom the policies do not admit:"
+        yield _table(heads, routes)
 
 
 def _head(program: Program) -> str:

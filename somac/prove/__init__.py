@@ -11,6 +11,7 @@ Reading order, from the lowest layer up:
 4. `symbolic/`: the symbolic execution of the steps of a program.
 5. `invariants/`: guesses lemmas, and keeps those that are inductive.
 6. `goals/`: the proofs of rules, policies and liveness, and hints when they fail.
+7. `access/`: the access table, which says who can read and write each slot.
 """
 
 from __future__ import annotations

@@ -38,6 +38,7 @@ from ..verify.results.findings import (
 )
 from ..verify.results.report import PropertyVerdict, VerifyReport
 from ..verify.selection import EVERYTHING, Selection
+from .access_verdict import AccessReview
 from .liveness_verdicts import with_liveness
 
 if TYPE_CHECKING:
@@ -89,8 +90,11 @@ def with_verdicts(
     is_complete = failing_calls or has_rules or bool(policies_of(program))
     ruled, errors = as_verified(program, manifest)
     on_verdict = on_verdict if _rules(ruled)[1:] else None
+    access = AccessReview(ruled)
+    if selection == EVERYTHING and not (errors or trusts_proofs):
+        access.decide(manifest, cache)
     if not (is_complete or _has_liveness(report, manifest)):
-        return with_machines(report)
+        return access.added_to(with_machines(report))
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     from ..explore import PriorResults, SearchBudget, explore  # imports the runtime
@@ -110,12 +114,12 @@ def with_verdicts(
             from .policy_verification import policy_verification  # imports the prover
 
             verification = policy_verification(
-                ruled, manifest, budget, cache, lists_lemmas, selection
+                ruled, manifest, budget, cache, lists_lemmas, selection, access
             )
             of_policies = work.enter_context(verification)
         report = with_machines(report)
-        if of_policies is not None:
-            report = _with_policies(report, ruled, manifest, of_policies(), on_verdict)
+        if verdicts := of_policies and of_policies():
+            report = _with_policies(report, ruled, manifest, verdicts, on_verdict)
         if of_rules is not None:
             searched, proofs = of_rules()
         else:
@@ -123,7 +127,9 @@ def with_verdicts(
             searched, proofs = explore(program, manifest, long_budget, PriorResults()), {}
     if budget.is_short and (has_rules or policies):
         report = replace(report, is_short=True)
-    return _with_findings(report, searched, _Judge(ruled, manifest, proofs), is_complete, selection)
+    judge = _Judge(ruled, manifest, proofs)
+    report = _with_findings(report, searched, judge, is_complete, selection)
+    return access.added_to(report, verdicts.shown if verdicts else ())
 
 
 def _is_selected(finding: TracedFinding, selection: Selection) -> bool:

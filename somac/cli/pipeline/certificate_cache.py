@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from ...frontend.program import Program
+from ...input_files import access_path, digest_of
 from ...manifest import Manifest
 from ...resolve.code.effects import reads_files_or_variables
 from ...resolve.code.python_modules import own_files
@@ -35,7 +36,8 @@ def _inputs(program: Program, manifest: Manifest) -> Digests:
     sources = (*program.sources, *filter(None, [manifest.source]))
     texts = {Path(source.path): source.text for source in sources}
     texts |= {file: file.read_text("latin-1") for file in own_files(program)}
-    return digests_read({str(file.resolve()): text for file, text in texts.items()})
+    digests = digests_read({str(file.resolve()): text for file, text in texts.items()})
+    return digests | {"the access file": digest_of(access_path(program.source.path))}
 
 
 def _form() -> str:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from importlib.resources import files
 from pathlib import Path
 
-from ..base.terminal import print_error, print_stdout
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import read
 
 
@@ -17,15 +19,26 @@ def print_language() -> int:
 
 def document_program(path: str, out: Path) -> int:
     """Run `soma doc FILE -o DIR`: write a page that a browser can open without a server."""
+    return with_deep_stack(partial(_document, path, out))
+
+
+def _document(path: str, out: Path) -> int:
     from ...docgen.program_page import program_page
     from ...docgen.static_site import write_site
+    from ...resolve.access.policies import policies_of
 
     unit = read(path)
     if unit is None:
         return 1
     about = unit.manifest.package
+    table = None
+    if policies_of(unit.program):
+        from ..pipeline.access_decision import access_table_of  # imports the prover
+
+        if (table := access_table_of(unit)) is None:
+            print_stderr("warning: the page has no access table")
     try:
-        write_site([program_page(unit.program, about.name)], out)
+        write_site([program_page(unit.program, about.name, table)], out)
     except OSError as error:
         print_error(f"cannot write '{error.filename}': {error.strerror}")
         return 1

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.base.editions import behaviours_of
 from somart.operator_commands.terminal import INTERRUPTED
 
+from ...input_files import access_path, digest_of
 from ..base.process_setup import with_deep_stack
 from ..base.source_discovery import importing_entry
 from ..base.terminal import print_error as report_error
@@ -227,6 +228,8 @@ class _VerifyRun:
         from ..pipeline.certificate_cache import store_verdicts
         from ..pipeline.module_cache import load_incrementally
 
+        access_file = str(access_path(self.paths[0]).absolute())
+        recorded = {access_file: digest_of(access_file)}  # before it is read, in case it changes
         programs = []
         for path in self.paths:
             self.log(f"Verifying {path}...")
@@ -250,7 +253,7 @@ class _VerifyRun:
             return None
         is_cacheable = not self.mistakes and TIMED_OUT not in report.advice
         if is_cacheable and all(self.skipped_tests):
-            self.sources = _sources([*tested, *filter(None, self.skipped_tests)])
+            self.sources = _sources([*tested, *filter(None, self.skipped_tests)], recorded)
         # A build takes only a failure from a search that is longer or shorter than its own.
         is_like_build = not (self.exploration or report.is_short)
         is_whole = len(programs) == 1 and not options.is_selective
@@ -411,7 +414,7 @@ def _parts(report: VerifyReport, preamble: str, as_json: bool, full: bool) -> li
     return [["", before], [text, after]]
 
 
-def _sources(programs: Sequence[Program]) -> Digests | None:
+def _sources(programs: Sequence[Program], others: Digests) -> Digests | None:
     """Return the programs' files, or None if they depend on packages, other files or variables."""
     from ...resolve.code.effects import reads_files_or_variables
     from ...resolve.code.python_modules import python_calls
@@ -420,7 +423,9 @@ def _sources(programs: Sequence[Program]) -> Digests | None:
         return None
     if any(map(reads_files_or_variables, programs)):
         return None
-    return {path: digest for program in programs for path, digest in program.inputs.items()}
+    return others | {
+        path: digest for program in programs for path, digest in program.inputs.items()
+    }
 
 
 def _as_error(finding: Diagnostic) -> Diagnostic:

@@ -31,7 +31,9 @@ def request_to(run: Execution, program: Program, handler: n.Handler) -> v.Value:
     # Only a handler that takes the request rejects a caller without the declared claims.
     record = claims_record(program)
     declared = record if program.requests(handler) else None
-    claims = argument(program, f"{name} claims", n.TypeRef(declared or "Map"))
+    claims = any_claims(f"{name} claims")
+    if declared:
+        claims = argument(program, f"{name} claims", n.TypeRef(declared))
     run.arguments |= {f"{name} claims": n.TypeRef(record)} if record else {}
     if policies_of(program):
         for has_role in _role_conditions(run, handler, roles):
@@ -39,6 +41,16 @@ def request_to(run: Execution, program: Program, handler: n.Handler) -> v.Value:
     claims = v.choice(user.is_(v.UNIT), v.of_map({}, t.ZERO), claims)
     request = argument(program, name, n.TypeRef("Map"))
     return v.of_map({"user": user, "roles": roles, "claims": claims}, request.size, request)
+
+
+def any_claims(name: str) -> v.Value:
+    """Return a Map of any claims. They come from JSON, so the model knows all their types."""
+    modelled = tuple(kind for kind in v.ANY if kind != v.OTHER)
+
+    def read(path: t.Path, part: str, sort: t.Sort, at: tuple[t.Term, ...]) -> t.Term:
+        return t.apply(t.Symbol("input", name, path, part), sort, *at)
+
+    return v.symbolic(read, lambda path: modelled if path else (v.MAP,))
 
 
 def passes_guards(run: Execution, handler: n.Handler, request: v.Value) -> t.Term:

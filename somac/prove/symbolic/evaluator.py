@@ -31,9 +31,11 @@ class Frame:
 class Evaluator(Protocol):
     """See `Interpreter`."""
 
-    context: Context
     ops: Operators
     frame: Frame
+
+    @property
+    def context(self) -> Context: ...
 
     @property
     def run(self) -> Execution: ...

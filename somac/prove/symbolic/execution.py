@@ -90,6 +90,21 @@ class Caller:
     kept: tuple[n.Slot, ...] = ()
 
 
+@dataclass(frozen=True)
+class Observation:
+    """Something that happens if `condition` holds, as the access table records it.
+
+    A later failure undoes it, unless it `is_final`.
+    """
+
+    condition: Term
+    subject: object
+    is_final: bool = False
+
+    def under(self, *conditions: Term) -> Observation:
+        return replace(self, condition=t.and_(self.condition, *conditions))
+
+
 @dataclass
 class Progress:
     """The part of an execution that a trial run changes and that can be restored.
@@ -108,6 +123,7 @@ class Progress:
     obligations: tuple[Obligation, ...] = ()
     loops: tuple[Any, ...] = ()  # of `LoopHead`, which depends on this module
     origin: State = BEFORE
+    observations: tuple[Observation, ...] = ()
 
 
 @dataclass
@@ -231,6 +247,23 @@ class Execution:
             Write(x, None, None, self.now.path, is_skipped=True) for x in tables
         )
         return changed
+
+    # --- Observations -----------------------------------------------------------------------------
+
+    def observe(self, subject: object, condition: Term = TRUE) -> None:
+        if (happens := t.and_(self.alive, condition)) is not FALSE:
+            self.now.observations += (Observation(happens, subject),)
+
+    def finalize(self, observations: Iterable[Observation]) -> None:
+        """Make observations final on the paths that reach this point."""
+        pending = (seen.under(self.alive) for seen in observations if not seen.is_final)
+        self.now.observations += tuple(replace(seen, is_final=True) for seen in pending)
+
+    def adopt_observations(self, iteration: Progress, is_item: Term) -> None:
+        """Add the observations of an iteration, which has its own path and failures."""
+        for seen in iteration.observations[len(self.now.observations) :]:
+            succeeds = TRUE if seen.is_final else t.not_(iteration.failed)
+            self.now.observations += (seen.under(self.alive, is_item, succeeds),)
 
     # --- Tables -----------------------------------------------------------------------------------
 

@@ -68,7 +68,7 @@ class Interpreter:
     def __init__(self, context: Context, run: Execution) -> None:
         self.context, self.run = context, run
         self.ops = Operators(run, context.program)
-        self.memory = PolicyMemory(self)
+        self.memory = self._new_memory()
         self._loops = Loops(self, self.memory)
         self._builtins = Builtins(self, self.memory, ListQueries(self, self._loops))
         self._resolution = context.resolution
@@ -79,6 +79,9 @@ class Interpreter:
         self._nodes = 0
         self._has_caught = False  # whether a `try` has run
         self._early_returns = 0  # how often a `?` may have returned such a failure
+
+    def _new_memory(self) -> PolicyMemory:
+        return PolicyMemory(self)
 
     # --- Calls ------------------------------------------------------------------------------------
 

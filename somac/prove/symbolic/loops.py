@@ -72,6 +72,7 @@ def iterate(
         types = wider
     inner, run.now = run.now, replace(before, reads=before.reads + run.now.reads)
     member, finals, steps = items.member(position), {}, []
+    run.adopt_observations(inner, member)
     for key, start in initial.items():
         finals[key] = run.unknown(types[key], gap)
         step = increment(ends[key].number, heads[key].number)
@@ -306,8 +307,10 @@ class Loops:
         run.now.path, clock = t.and_(entry, again), dict(run.clock)
         if items:
             run.assume(t.and_(items.member(head.position), t.not_(head.visited(head.position))))
+        earlier = len(run.now.observations)
         ends = iteration(v.item_of(items, head.position) if items else NULL)
         head.close([frame.variables[var] for var in assigned])
+        run.finalize(run.now.observations[earlier:])
         run.assume(FALSE)  # The next iteration starts in one of the states that were skipped to.
         run.now.path, run.clock = t.and_(entry, t.not_(again)), clock
         for total in _totals(head, entry):

@@ -82,7 +82,7 @@ class Memory:
             case "get":
                 return self._get(slot, table, key)
             case "has":
-                return v.of_bool(self._finds(table, key))
+                return self._has(table, key)
             case "len":
                 return v.of_int(self._length(slot))
             case "keys":
@@ -159,6 +159,9 @@ class Memory:
     def _finds(self, table: Table, key: Term) -> Term:
         """Return the condition that a lookup finds a row."""
         return self._run.has(table, key)
+
+    def _has(self, table: Table, key: Term) -> Value:
+        return v.of_bool(self._finds(table, key))
 
     def _get(self, slot: n.Slot, table: Table, key: Term) -> Value:
         row = self._run.row(table, key)
@@ -446,6 +449,10 @@ class Memory:
             (self._read_back(param.type, args[at], node.args[at]) if args[at:] else run.unknown())
             for at, param in enumerate(callee.handler.params)
         ]
+        self._enqueue(callee, stored, node)
+
+    def _enqueue(self, callee: Body, stored: list[Value], node: n.Later) -> None:
+        code, run = self._code, self._run
         jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
             "pending", callee.root
         )

@@ -12,7 +12,7 @@ from functools import partial
 
 from ...frontend import nodes as n
 from ...frontend.declarations.policies import READ
-from ...resolve.access.policies import RowPolicy, policies_of
+from ...resolve.access.policies import RowPolicy, restricting
 from ...resolve.code.name_resolution import FoundSlot
 from ..memory_model import values as v
 from ..memory_model.tables import Table
@@ -54,14 +54,15 @@ class PolicyMemory(Memory):
 
     def _policies(self, table: Table, operation: str) -> list[RowPolicy]:
         slot = self._tables.owners[table.name]
-        policies = policies_of(self._context.program) if self._run.caller else ()
-        return [
-            x for x in policies if x.slot is slot and operation in x.operations and not x.is_open
-        ]
+        if self._run.caller is None or not isinstance(slot, n.Slot):
+            return []
+        policies = restricting(self._context.program, slot, writes=True)
+        return [policy for policy in policies if operation in policy.operations]
 
-    def _permits(
+    def permits(
         self, operation: str, table: Table, key: Term, old: Value | None, new: Value | None = None
     ) -> Term:
+        """Return the condition that all policies of an operation hold for the caller."""
         conditions = []
         for policy in self._policies(table, operation):
             if policy.node.of_changes:
@@ -99,7 +100,7 @@ class PolicyMemory(Memory):
     def _finds(self, table: Table, key: Term) -> Term:
         exists = is_visible = self._run.has(table, key)
         if exists is not FALSE and self._policies(table, READ):
-            is_visible = t.and_(exists, self._permits(READ, table, key, self._run.row(table, key)))
+            is_visible = t.and_(exists, self.permits(READ, table, key, self._run.row(table, key)))
         self.hidden = t.and_(exists, t.not_(is_visible))
         return is_visible
 
@@ -119,9 +120,9 @@ class PolicyMemory(Memory):
         run = self._run
         if isinstance(node, n.Method) and any(self._policies(table, x) for x in _OF_STORING):
             new = self._read_back(row_type(found[1]), value, node.args[-1])
-            permitted = self._permits("insert", table, key, None, new)
+            permitted = self.permits("insert", table, key, None, new)
             if table.kind == "slot" and (exists := run.has(table, key)) is not FALSE:
-                updates = self._permits("update", table, key, run.row(table, key), new)
+                updates = self.permits("update", table, key, run.row(table, key), new)
                 permitted = t.ite(exists, t.and_(self._finds(table, key), updates), permitted)
             run.fail(t.not_(permitted))
         for states in self._tables.following(table):
@@ -136,7 +137,7 @@ class PolicyMemory(Memory):
         run, is_visible, hidden = self._run, self._finds(table, key), self.hidden
         with run.when(is_visible):
             if is_visible is not FALSE and self._policies(table, "delete"):
-                run.fail(t.not_(self._permits("delete", table, key, run.row(table, key))))
+                run.fail(t.not_(self.permits("delete", table, key, run.row(table, key))))
             with self.as_system():
                 super()._delete(found, table, key, node)
         self.hidden = hidden
@@ -158,11 +159,11 @@ class PolicyMemory(Memory):
             return run.caller.is_system, TRUE
         is_fresh = run.fresh("Bool") if "ttl" in table.properties else TRUE
         exists = t.or_(run.caller.is_system, has, t.and_(origin.has(table.name, key), is_fresh))
-        is_visible = t.and_(exists, self._permits(READ, table, key, row))
+        is_visible = t.and_(exists, self.permits(READ, table, key, row))
         if operation == READ:
             return is_visible, TRUE
         new = row if operation == "update" else None
-        return is_visible, self._permits(operation, table, key, row, new)
+        return is_visible, self.permits(operation, table, key, row, new)
 
     def get_status(self, entity: Value, machine: n.Machine | None = None) -> Value:
         machine, key = machine or self._machines()[0], self._code.ops.text(entity)

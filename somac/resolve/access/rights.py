@@ -47,12 +47,12 @@ class ProgramRights:
         self.entries = list(entries.values())
         exempt = [x for x in graph.bodies if not (self.is_restricted(x) or x.is_test)]
         exempt += filter(_is_start_hook, graph.bodies)  # even if a client can call it too
-        self._system = {id(body.root) for body in graph.reachable(exempt, self._successors)}
+        self._system = {id(body.root) for body in graph.reachable(exempt, self.successors)}
         with_user = (body for body in requested if not _is_webhook(body))
         identified = graph.reachable(with_user, self.restricted_successors)
         self._anonymous = self._restricted - {id(body.root) for body in identified}
         scripts = (body for body in requested if body.handler and not is_published(body.handler))
-        self._scripted = {id(body.root) for body in graph.reachable(scripts, self._successors)}
+        self._scripted = {id(body.root) for body in graph.reachable(scripts, self.successors)}
 
     def is_scripted(self, body: Body) -> bool:
         """Return whether an unpublished handler, such as one for `soma run`, leads to a body."""
@@ -90,12 +90,13 @@ class ProgramRights:
         own = (body for body in self._graph.bodies if body.cell.name == flow.cell)
         return [body for body in own if body.handler and body.name in names]
 
-    def _successors(self, body: Body) -> list[Body]:
+    def successors(self, body: Body) -> list[Body]:
+        """Return the callees of a body, and the jobs and steps that it may start."""
         return self._graph.callees(body) + self._jobs[id(body.root)]
 
     def restricted_successors(self, body: Body) -> Iterator[Body]:
         """Yield the callees and jobs that run with the rights of a body's caller."""
-        return (callee for callee in self._successors(body) if not is_exempt(callee))
+        return (callee for callee in self.successors(body) if not is_exempt(callee))
 
 
 def _is_start_hook(body: Body) -> bool:

@@ -1,0 +1,109 @@
+"""Mistakes in the product starter widen its recorded table, and harmless edits leave it alone."""
+
+import shutil
+
+import pytest
+
+from somac.input_files import access_path
+from somac.load import load
+from somac.manifest import load_manifest
+from somac.prove.access.table import access_table
+from somac.verify.access_file import file_text, read_access_file
+from tests.support.commands import call_soma
+from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.slow
+
+MAIN, ORGS, ACCOUNTS = "main.cell", "lib/orgs.cell", "lib/accounts.cell"
+
+
+def in_notes(code):
+    return MAIN, "    on show_note(", f"{code}\n    on show_note("
+
+
+def after_edit(code):
+    return MAIN, "notes.set(id, note)", f"notes.set(id, note)\n{code}"
+
+
+HARMLESS = {
+    "a route": in_notes('on titles() [GET "/titles"] { notes.values |> map(n => n.title) }'),
+    "a loop": in_notes(
+        'on clear() [DELETE "/notes"] { for id in notes.keys { notes.delete(id) } }'
+    ),
+    "a route for an unused operation": (
+        ORGS,
+        "    on my_orgs(",
+        """on rename(org: Int, name: OrgName) [PUT "/orgs/{org}"] {
+            orgs.set(org, { ...visible_org(org), name }) }\n on my_orgs(""",
+    ),
+    "a checked bypass": in_notes("""on export(req: Request, org: Int) [GET "/x", bypass_policies] {
+        require Orgs.is_member(org, req.user) else 404 "none"
+        notes.values |> filter(n => n.org == org) }"""),
+    "a field": (MAIN, "author: String,", "author: String, editor: String?, pinned: Bool = false,"),
+    "an event": after_edit('publish("edited", note) [row notes[id]]'),
+    "a job": after_edit("later show_note(id) [row notes[id]]"),
+    "a policy's title": (MAIN, "authors and admins change", "writers change"),
+    "a policy's order": (
+        MAIN,
+        "note.author == caller.user || Orgs.is_admin(note.org, caller.user)",
+        "Orgs.is_admin(note.org, caller.user) || caller.user == note.author",
+    ),
+    "a path and a line": (ACCOUNTS, 'POST "/login",', '\n POST "/sessions",'),
+}
+MISTAKES = {
+    "Notes.show_note notes read outsider": (
+        MAIN,
+        '[GET "/notes/{id}"',
+        '[bypass_policies, GET "/n"',
+    ),
+    " notes delete Member": (MAIN, 'a note" [write]', 'a note" [insert, update]'),
+    " notes insert Viewer (own author)": (ORGS, 'Member = "member"', 'Member = "member", Viewer'),
+    " invitations delete outsider": (ORGS, "?.role == Admin", "?.role != Member"),
+    " members insert outsider (own email; through invitations)": (
+        ORGS,
+        "invitations[(m.org, m.email)]?.role == m.role",
+        "invitations.has((m.org, m.email))",
+    ),
+    "Accounts.set_password accounts update anonymous": (ACCOUNTS, "== sha256(token)", "!= ()"),
+    "Accounts.login accounts read anonymous": (ACCOUNTS, "_hash) && account", "_hash) || account"),
+    "Notes.edit_note notes copy to a public event anonymous": after_edit(
+        'publish("edited", note) [public]'
+    ),
+}
+
+
+@pytest.fixture(scope="module")
+def starter(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("starter") / "app"
+    call_soma("new", folder, "--template", "product").check()
+    return folder
+
+
+def edited(starter, folder, name, old, new):
+    shutil.copytree(starter, folder, dirs_exist_ok=True)
+    text = (folder / name).read_text()
+    assert text.count(old) == 1
+    (folder / name).write_text(text.replace(old, new))
+    return folder / MAIN
+
+
+def table_at(path):
+    return access_table(load(str(path)).program, load_manifest(str(path))[0])
+
+
+def test_the_recorded_tables_are_current(starter):
+    for path in (starter / MAIN, ROOT / "examples/helpdesk/main.cell"):
+        assert file_text(table_at(path)) == access_path(path).read_text()
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_a_harmless_edit_changes_no_line(starter, tmp_path, name):
+    path = edited(starter, tmp_path, *HARMLESS[name])
+    assert file_text(table_at(path)) == access_path(path).read_text()
+
+
+@pytest.mark.parametrize("gain", MISTAKES)
+def test_a_mistake_is_beyond_the_recorded_table(starter, tmp_path, gain):
+    path = edited(starter, tmp_path, *MISTAKES[gain])
+    gains = table_at(path).beyond(read_access_file(path))
+    assert gain in [" ".join((*entry.subject, str(entry.grant))) for entry in gains]
