@@ -12,7 +12,7 @@ from ..input_files import access_path
 from ..manifest import Manifest
 from ..resolve.access.policies import RowPolicy, policies_of
 from ..resolve.access.policy_gaps import bypassing_routes
-from ..resolve.access.unchecked_code import routes_using
+from ..resolve.access.unchecked_code import routes_using, unchecked_operations
 from ..verify.access_file import (
     WRITE_COMMAND,
     InvalidAccessFile,
@@ -82,7 +82,13 @@ class AccessReview:
             return False
         if entry.operation.startswith(COPY_TO):  # Any route can show a public copy.
             return access.operation == READ
-        return (entry.route, entry.operation) == (route_name(access.route), access.operation)
+        if not entry.route or entry.operation != access.operation:
+            return False
+        if entry.route == route_name(access.route):
+            return True
+        # A route without a bypass of its own shows what another has read, such as a job's result.
+        own = unchecked_operations(self._program, [access.route], is_system=False)
+        return not any(slot is access.slot for slot, _, _ in own)
 
     def routes_around(self, policy: RowPolicy) -> list[str]:
         """Return the routes that may exceed the policies for an operation of this one."""

@@ -222,10 +222,11 @@ def flags_of_row(context: AccessContext, access: Access, formula: Term) -> Candi
 
 
 def flags_of_caller(
-    context: AccessContext, standing: Standing, formula: Term, of_role: Iterable[Term]
+    context: AccessContext, standing: Standing, formula: Term, classes: Classes
 ) -> Candidates:
     """Return the tests of rows under the caller's name, such as `if users.is_admin`."""
-    names, tests = context.names_except(*t.tables_of(*of_role)), []
+    names = context.names_except(*classes.tables)
+    tests = []
     for column in columns_in([formula]):
         symbol = column.data
         if symbol.name in names and is_of_user(standing, column) and not column.free:

@@ -108,13 +108,13 @@ class RouteGrants:
         candidates |= conditions.token_roles(standing, t.and_(happens, self._passes_guards))
         if access.old and access.operation != READ and USER in classes.conditions:
             candidates["can read it"] = standing.permits(access._replace(operation=READ), BEFORE)
-        candidates |= conditions.flags_of_caller(context, standing, happens, of_role)
+        of_caller = conditions.flags_of_caller(context, standing, happens, classes)
         if self._trace.passwords:
             candidates["knows a password"] = t.or_(*self._trace.passwords)
         flags = conditions.flags_of_row(context, access, happens)
-        terms = [may_permit, *of_role, *candidates.values(), *flags.values()]
+        terms = [may_permit, *of_role, *candidates.values(), *of_caller.values(), *flags.values()]
         query = Query(context, formula, terms, self._facts.about)
-        candidates |= self._credentials(access, query, of_role)
+        candidates |= self._credentials(access, query, classes) | of_caller
         query.load(self._solver, list(candidates.values()))
         if not query.may_hold():
             return []
@@ -128,16 +128,16 @@ class RouteGrants:
                 grants.append(Grant(who, (*names, *self._signed, *marks)))
         return conditions.with_excluded_roles(grants, classes)
 
-    def _credentials(self, access: Access, query: Query, of_role: list[Term]) -> Candidates:
+    def _credentials(self, access: Access, query: Query, classes: Classes) -> Candidates:
         """Return the candidates that are about what the caller has sent, or is listed in."""
         context, standing = self._context, self._standing
-        others = context.names_except(*t.tables_of(*of_role))
+        others = context.names_except(*classes.tables)
         reads = (x for x, _ in self._trace.accesses.values() if x.operation == READ)
         unchecked = {read.table.name for read in reads}
         hidden = {table: x for table, x in context.names_except().items() if table in unchecked}
         sent = conditions.secrets(hidden, query.parts, self._arguments, access)
         listed = conditions.lookups(others, query.parts, partial(conditions.is_of_user, standing))
-        return conditions.claims(standing, query.parts, of_role) | listed | sent
+        return conditions.claims(standing, query.parts, classes.conditions.values()) | listed | sent
 
     def _tenant_of(self, access: Access) -> v.Value | None:
         """Return the tenant of the row. An update that may move it concerns either one."""

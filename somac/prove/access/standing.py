@@ -27,11 +27,12 @@ from .rows import Access, AccessContext
 class Classes(NamedTuple):
     """The condition that a caller is in each class. One of them holds.
 
-    `assumed` is what the types say about the role.
+    `assumed` is what the types say about the role, and `tables` are those that it comes from.
     """
 
     conditions: dict[str, Term]
     assumed: Term = TRUE
+    tables: tuple[str, ...] = ()
 
 
 class Standing:
@@ -124,6 +125,7 @@ class Standing:
         is_user = self.user.is_(v.STRING)
         if tenant is None:
             return Classes({ANONYMOUS: t.not_(is_user), USER: is_user})
+        self._run.tables_read = {}
         role, is_member = self._role(tenant, BEFORE)
         if later is not BEFORE:
             later_role, joins = self._role(tenant, later)
@@ -136,7 +138,8 @@ class Standing:
         }
         roles = dict(self._roles(role, formula))
         conditions |= {name: t.and_(is_old, is_user, is_member, x) for name, x in roles.items()}
-        return Classes(conditions, t.implies(is_member, t.or_(*roles.values())))
+        has_role = t.implies(is_member, t.or_(*roles.values()))
+        return Classes(conditions, has_role, tuple(self._run.tables_read))
 
     def _role(self, tenant: Value, state: State) -> tuple[Value, Term]:
         """Return the caller's role, and the condition that there is one."""
@@ -159,8 +162,10 @@ class Standing:
                 yield role_name(program.variants[name].decl.name), t.eq(role.atom, t.string(name))
             return
         names += literals_compared_with(_alternatives(role.atom), [formula])
-        is_named = role.is_(v.STRING, v.VARIANT)
-        tests = {role_name(x): t.and_(is_named, t.eq(role.atom, t.string(x))) for x in names}
+        tests = {}
+        for name in names:
+            kind = v.VARIANT if name in program.variants else v.STRING
+            tests[role_name(name)] = t.and_(role.is_(kind), t.eq(role.atom, t.string(name)))
         yield from tests.items()
         yield ANY_ROLE, t.not_(t.or_(*tests.values()))
 
