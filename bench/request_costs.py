@@ -214,8 +214,11 @@ class Meter:
             action()
         return Usage(*((b - a) / times for a, b in zip(before, self._counters(), strict=True)))
 
-    def measure(self, *request, repeat=True):
-        """Return the result of `Node.call` and its usage. With `repeat`, it warms up first."""
+    def measure(self, *request, repeat=True, least=1):
+        """Return the result of `Node.call` and its usage.
+
+        With `repeat`, it warms up first, and takes the mean of at `least` so many calls.
+        """
         results = []
 
         def call():
@@ -224,7 +227,7 @@ class Meter:
         samples = [self._during(call)]
         if repeat:
             samples = [self._during(call)]
-            times = max(1, min(100, int(MEASURED_SECONDS * 1000 / samples[0].ms)))
+            times = max(least, min(100, int(MEASURED_SECONDS * 1000 / samples[0].ms)))
             samples.append(self._during(call, times))
         last = samples[-1]
         idle = last.seconds / self._idle.seconds

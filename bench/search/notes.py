@@ -34,7 +34,7 @@ ORG = 1
 TYPED_WORD = "contract"
 PREFIXES = [TYPED_WORD[:length] for length in range(1, len(TYPED_WORD) + 1)]
 QUERIES = [*PREFIXES, "the", "new time", "the and"]
-REPETITIONS = 5
+REPETITIONS = 10
 EDITED_NOTES = 25
 FIELDS = "id", "org", "author", "title", "body"
 
@@ -202,9 +202,8 @@ def measure_soma(rig, notes, url):
     meter, cookie = Meter(rig, node), log_in(node)
     results, times = [], []
     for query in QUERIES:
-        page, usage = meter.measure(
-            f"/api/orgs/{ORG}/notes?{urlencode({'q': query})}", None, cookie
-        )
+        path = f"/api/orgs/{ORG}/notes?{urlencode({'q': query})}"
+        page, usage = meter.measure(path, None, cookie, least=REPETITIONS)
         results.append((page["total"], [note["id"] for note in page["items"]]))
         times.append(usage.ms)
 

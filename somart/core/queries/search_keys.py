@@ -33,7 +33,7 @@ class SearchKeys:
         transaction = CURRENT.get()
         source = transaction.base, ranges  # a rehearsal's reader records no reads
         if source != self._source:
-            reads = [partial(transaction.read_index, table, x.reading("key_set")) for x in ranges]
+            reads = [partial(transaction.search_index, table, x.reading("key_set")) for x in ranges]
             pages = gather(reads)
             if any(page.flags & x.forbidden for page, x in zip(pages, ranges, strict=True)):
                 raise IndexUnusable
@@ -56,7 +56,7 @@ class KeyOrder:
 
     def first_groups(self, keys: frozenset[str], limit: int) -> tuple[list[set[str]], bool]:
         """Return the groups of tied keys that end within `limit` keys, and whether more follow."""
-        backwards, read = self._route.backwards, partial(CURRENT.get().read_index, self._table)
+        backwards, read = self._route.backwards, partial(CURRENT.get().search_index, self._table)
         narrowed = [wanted._replace(among=keys, intersection=None) for wanted in self._ranges]
         # One more entry shows whether the last group is complete.
         pages = gather([partial(read, x.reading("keys", limit + 1, backwards)) for x in narrowed])

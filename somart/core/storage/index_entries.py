@@ -43,8 +43,6 @@ class SortedEntries:
 
     def entries(self, wanted: IndexRange) -> list[bytes]:
         found = self._sorted.irange(wanted.low, wanted.high, (True, False), wanted.backwards)
-        if (among := wanted.among) is not None:
-            found = (entry for entry in found if key_of(entry) in among)
         return list(islice(found, wanted.limit))
 
     def count(self, wanted: IndexRange) -> int:
@@ -76,7 +74,12 @@ class ChangedEntries(SortedEntries):
         row_of: Callable[[Key], object],
     ) -> IndexPage:
         """Return the rows or keys of a range, with these rows in place of those from `read`."""
-        own = [wanted.match(one, row_of(key_of(one))) for one in self.entries(wanted)]
+        if wanted.among is None:
+            entries = self.entries(wanted)
+        else:
+            in_range = self.entries(wanted._replace(limit=None))
+            entries = [entry for entry in in_range if key_of(entry) in wanted.among][: wanted.limit]
+        own = [wanted.match(entry, row_of(key_of(entry))) for entry in entries]
         rest = wanted.through(own[-1][0]) if len(own) == wanted.limit else wanted
         others: list[Match] = []
         while True:

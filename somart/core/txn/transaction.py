@@ -436,8 +436,6 @@ class Transaction(Overlay[TableHandle]):
         return (self.counted(table, [row])[0] for row in rows)
 
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        if wanted.form == "key_set" or wanted.among is not None:
-            return super().read_index(table, wanted)  # a search counts the rows that it then loads
         if not (self.writes or self.row_limit):  # a join does this for each of its rows
             page = self.base.read_index(table, wanted)
             self.rows_read += len(page.matches)
@@ -446,6 +444,10 @@ class Transaction(Overlay[TableHandle]):
         page = super().read_index(table, wanted if is_count else self._limited(wanted))
         self.counted(table, page.matches)
         return page
+
+    def search_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+        """Read the keys of a search. Only the rows that it then loads add to `rows_read`."""
+        return super().read_index(table, wanted)
 
     def _limited(self, wanted: R) -> R:
         """Shorten a range to what exceeds the row limit, so that the rest is never loaded."""

@@ -25,13 +25,8 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
     if table.indexes is None or (index := table.indexes.get(wanted.index.text)) is None:
         raise IndexUnusable
     source = index.source()
-    if wanted.form == "key_set":
-        keys = KeySets(source, index.entries_of).keys(wanted)
-        return wanted.page([(b"", _unexpired(table, keys, hide))], source.flags())
     entries_in = source.entries
-    if wanted.among is not None:
-        entries_in = KeySets(source, index.entries_of).entries_among
-    elif wanted.intersection is not None:
+    if wanted.intersection is not None:
         entries_in = IntersectedEntries(source, wanted, index.entries_of).entries
     matches: list[Match]
     if wanted.form == "rows":
@@ -40,6 +35,12 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
             matches = list(zip(entries, map(table.entry, keys_of(entries)), strict=True))
         else:
             matches = _rows(table, entries_in, wanted, hide)
+    elif wanted.form == "key_set":
+        keys = KeySets(source, index.entries_of).keys(wanted)
+        matches = [(b"", frozenset(_unexpired(table, keys, hide)))]
+    elif wanted.among is not None:  # these keys have not expired
+        entries = KeySets(source, index.entries_of).entries_among(wanted)
+        matches = [(entry, None) for entry in entries]
     elif table.behind or (hide and table.overdue(hide, 1)):  # only a row shows that it has expired
         listed = wanted if wanted.lists_entries else wanted.reading("keys")
         live = _rows(table, entries_in, listed, hide)
