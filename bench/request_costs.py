@@ -174,6 +174,7 @@ class Meter:
     def __init__(self, rig, node):
         self._admin, self._node = rig.admin, node
         self._background = []
+        self._session_seconds = {}  # it retains closed sessions, so that the sum never falls
         wait_for(self._is_idle, "the indexes to be built", 600)
         if node.url:
             with psycopg.connect(node.url, autocommit=True) as link:
@@ -197,7 +198,9 @@ class Meter:
             " on d.oid = s.dbid where datname <> 'postgres' and queryid <> all(%s::bigint[])",
             [self._background],
         ).fetchone()
-        seconds = sum(cpu_seconds(pid) for (pid,) in self._admin.execute(sessions))
+        for (pid,) in self._admin.execute(sessions):
+            self._session_seconds[pid] = cpu_seconds(pid)
+        seconds = sum(self._session_seconds.values())
         return [seconds, *(float(count or 0) for count in counts)]
 
     def _counters(self):
