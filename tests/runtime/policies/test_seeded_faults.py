@@ -149,15 +149,12 @@ def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name
     assert invoke(["test", str(path)]) == 0
 
 
-MISSED = pytest.mark.xfail(strict=True, reason="the short search finds no counterexample")
-
-
 @pytest.mark.parametrize(
     ("name", "is_short"),
     [
         ("chat", False),  # Only the long search reaches this one.
         pytest.param("folders", True, marks=pytest.mark.soak),
-        pytest.param("helpdesk", True, marks=[pytest.mark.soak, MISSED]),
+        pytest.param("helpdesk", True, marks=pytest.mark.soak),
         pytest.param("helpdesk", False, marks=pytest.mark.soak),
     ],
 )
