@@ -394,7 +394,8 @@ class SummaryRenderer:
 
 def _rank_of_pass(entry: SummaryEntry) -> tuple[bool, bool, bool]:
     """Return a sort key that puts the passes with a condition or an exception first."""
-    return entry.scope != "if clients call", not entry.extent, entry.verdict == "proved"
+    has_exception = entry.verdict == "enforced" and bool(entry.extent)
+    return entry.scope != "if clients call", not has_exception, entry.verdict == "proved"
 
 
 def _verdict_counts(properties: Sequence[SummaryEntry]) -> str:
