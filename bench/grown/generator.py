@@ -2,7 +2,7 @@
 
     python bench/grown/generator.py FOLDER MODULES
 
-With 0 generated modules the program has 1,225 lines, and with 38 it has 5,786.
+With 0 generated modules the program has 1,236 lines, and with 38 it has 5,759.
 
 A generated module has two slots, ten or eleven routes, three rules and two tests. It refers to an
 earlier module, and has one of four features. It writes no slot that a rule in product/ reads.

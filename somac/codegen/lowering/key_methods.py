@@ -138,7 +138,7 @@ class KeyMethods:
     def _stem(self, body: Body) -> str:
         if body.handler is not None:
             return self._routines.names.of(body.cell).handlers[body.name]
-        return str([id(one.body) for one in self._routines].index(id(body.root)))
+        return str(self._routines.positions[id(body.root)])
 
     def _add(self, name: str, params: list[str], steps: Sequence[KeyStep]) -> None:
         if name in self._methods:  # some expressions are lowered twice

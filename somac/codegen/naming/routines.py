@@ -108,6 +108,11 @@ class Routines:
         """Return the routine whose body is `root`, such as a handler's block or a guard."""
         return self._by_root[id(root)]
 
+    @cached_property
+    def positions(self) -> dict[int, int]:
+        """The position of each routine, by the id of its body."""
+        return {root: position for position, root in enumerate(self._by_root)}
+
     @property
     def shows_types(self) -> bool:
         """Whether signatures have all their declared types. In dynamic programs they say little."""
