@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
+from ..frontend.source import Source, Span
 from ..input_files import access_path
 from ..manifest import Manifest
 from ..resolve.access.policies import RowPolicy, policies_of
@@ -52,7 +53,8 @@ class AccessReview:
 
     def __init__(self, program: Program) -> None:
         self._program = program
-        self._file = access_path(program.source.path).name
+        self._path = access_path(program.source.path)
+        self._file = self._path.name
         self._recorded: AccessTable | None = None
         self._current: AccessTable | None = None
         self._problem = ""
@@ -117,6 +119,7 @@ class AccessReview:
                 sentence = f"{self._file} allows more than the program: {line_text(losses[0])}"
                 fix = "fix", f"run `{WRITE_COMMAND}`, or that access could return unnoticed"
                 findings.append(Finding("warning", sentence, counted=False, remarks=(fix,)))
+        findings[0] = replace(findings[0], declared=Span(Source(str(self._path), ""), 0, 0))
         return replace(report, findings=(*findings, *report.findings))
 
     def _gain_findings(self, gains: AccessTable, shown: Sequence[ShownAccess]) -> Iterator[Finding]:
@@ -168,5 +171,5 @@ def _unchanged(report: VerifyReport, title: str) -> Finding:
             sentence = f'the access table assumes the rule "{rule.prop}", which has no proof'
             return Finding("warning", sentence, title, rule.declared, verdict=INCONCLUSIVE)
     sentence = "holds for all data, callers and routes"
-    proved = Finding("pass", sentence, title, extent="through any route", verdict=PROVED)
+    proved = Finding("pass", sentence, title, verdict=PROVED, scope="for all routes")
     return replace(proved, remarks=(("assumptions", _ASSUMED),))

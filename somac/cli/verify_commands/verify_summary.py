@@ -393,9 +393,10 @@ class SummaryRenderer:
 
 
 def _rank_of_pass(entry: SummaryEntry) -> tuple[bool, bool, bool]:
-    """Return a sort key that puts the passes with a condition or an exception first."""
+    """Return a sort key that puts first the access table, conditions and exceptions."""
     has_exception = entry.verdict == "enforced" and bool(entry.extent)
-    return entry.scope != "if clients call", not has_exception, entry.verdict == "proved"
+    comes_first = entry.scope in ("if clients call", "for all routes")
+    return not comes_first, not has_exception, entry.verdict == "proved"
 
 
 def _verdict_counts(properties: Sequence[SummaryEntry]) -> str:

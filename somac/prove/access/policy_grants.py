@@ -82,9 +82,11 @@ class _Decision:
         self._candidates = self._find_candidates(access, permitted, of_role)
         self._unchanged = self._unchanged_fields(access)
         self._variations = self._find_variations(access.table, permitted, of_role)
-        # Neither a missing parent nor a claim of the wrong type is worth a condition.
+        # No missing parent, claim of the wrong type or Int too long for a key is worth a condition.
         parents = columns_in([tenant.number, tenant.atom] if tenant else [])
+        bounds = (x for x in t.subterms([permitted]) if t.is_call(x, "fits_key") and not x.free)
         self._is_usual = t.and_(
+            *bounds,
             conditions.have_expected_types(context, standing, permitted),
             *(
                 BEFORE.has(x.data.name, x.args[0])

@@ -9,18 +9,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.declarations.policies import READ, WRITES
+from ...frontend.declarations.policies import READ
 from ...frontend.program import Program, per_program
 from ..annotations.access_control import ROLE, SIGNED, names_of
 from ..code.bodies import Body
-from ..code.effects import Operation, effects_of
+from ..code.effects import effects_of
 from ..code.jobs import job_targets
 from ..code.name_resolution import FoundSlot
 from .defeated_checks import admits_any_user
 from .policies import RowPolicy, bypasses, policies_of, restricting
 from .rights import client_handlers
-
-_WRITES_BY_METHOD = {"set": ("insert", "update"), "append": ("insert",), "delete": ("delete",)}
+from .unchecked_code import policy_operations
 
 
 class Grant(NamedTuple):
@@ -127,16 +126,9 @@ def exposures_of(program: Program) -> list[Exposure]:
             for use in effects_of(program).in_bodies(graph.reachable([bypass], successors)):
                 if use.slot and restricting(program, use.slot[1], writes=True):
                     is_immediate = {id(bypass.root), id(use.body.root)} <= called
-                    operations = _operations_of(use)
+                    operations = frozenset(policy_operations(use))
                     exposures.append(Exposure(entry, bypass, use.slot, operations, is_immediate))
     return exposures
-
-
-def _operations_of(use: Operation) -> frozenset[str]:
-    """Return the operations of policies that one use of a slot may perform."""
-    if not use.effects & Effect.WRITE_SLOT:
-        return frozenset([READ])
-    return frozenset(_WRITES_BY_METHOD.get(use.name, WRITES))
 
 
 def bypassing_routes(program: Program, policy: RowPolicy) -> list[str]:

@@ -49,6 +49,11 @@ def routes_using(program: Program, operations: Collection[str]) -> Iterator[tupl
             yield from ((route, slot) for slot, operation in uses if operation in operations)
 
 
+def policy_operations(use: Operation) -> tuple[str, ...]:
+    """Return the operations of policies that one use of a slot or an entity may perform."""
+    return _WRITES.get(use.name, (READ,))
+
+
 def _operations(program: Program, use: Operation, is_exempt: bool) -> Iterator[tuple[n.Slot, str]]:
     if use.name == "delete" and use.slot:
         if not use.args:  # a cascade, which its deletion has yielded
@@ -58,4 +63,4 @@ def _operations(program: Program, use: Operation, is_exempt: bool) -> Iterator[t
     is_own_state = use.effects & Effect.STATE and program.is_generated(use.body.name)
     if is_exempt and not is_own_state:
         for slot in slots_at(program, use):
-            yield from ((slot, operation) for operation in _WRITES.get(use.name, (READ,)))
+            yield from ((slot, operation) for operation in policy_operations(use))

@@ -11,7 +11,7 @@ from ...frontend.source import Span
 Status = Literal["pass", "warning", "fail"]
 VerdictKind = Literal["proved", "enforced", "tested", "inconclusive", "violated"]
 PropertyKind = Literal["rule", "policy", "possible", "together", "at_most_one", "once"]
-Scope = Literal["", "for the state graph", "if clients call"]
+Scope = Literal["", "for the state graph", "if clients call", "for all routes"]
 
 PROVED: Final = "proved"
 TESTED: Final = "tested"
