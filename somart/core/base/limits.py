@@ -722,6 +722,12 @@ PREPARED_STATEMENTS = 100
 INDEX_PAUSE_SECONDS = 1.0
 """Interval at which a node checks whether a table needs indexes."""
 
+INDEX_STEP_ENTRIES = 5_000
+"""The entries after which a step of an index build takes no further row."""
+
+INDEX_SORT_BYTES = 16 * 1024 * 1024
+"""The entries that the build of an index in SQLite collects, to write them in their order."""
+
 INDEX_KEY_BYTES = 1_280
 INDEX_VALUE_BYTES = 256
 """The longest index key, and the indexed prefix of one value. The stored format has both."""

@@ -18,7 +18,7 @@ from ....core.storage.value_codec import decode
 from ..batches.locks import LOCKING, table_lock
 from ..connections.connection import Blocking
 from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
-from ..layout.index_schema import REVISION_3, TRIGGER, VALIDATION
+from ..layout.index_schema import REVISION_3, REVISION_6, TRIGGER, VALIDATION
 from ..layout.meta import read_meta, write_meta
 from ..layout.schema import (
     ADVANCE_SEQUENCES,
@@ -88,7 +88,7 @@ def upgrade_schema(connection: Blocking) -> None:
         meta = read_meta(connection)
         if (revision := int(meta.get("revision", 1))) < REVISION:
             _reject_nodes_of_0_2(connection)
-            steps = REVISION_2, REVISION_3, VALIDATION + LOCKING, REVISION_5
+            steps = REVISION_2, REVISION_3, VALIDATION + LOCKING, REVISION_5, REVISION_6
             connection.execute("".join(steps[revision - 1 :]).encode())
             write_meta(connection, "revision", str(REVISION))
         ((instance,),) = connection.execute("select soma.instance()")

@@ -232,9 +232,9 @@ class Batch:
 
     @property
     def size(self) -> int:
-        """The number of rows that it reads and writes, with an entry for each index."""
+        """The number of rows that it reads and writes, and of their index entries."""
         ranges = sum(read.size for read, *_ in self.reads.ranges.values())
-        written = sum(len(keys) * (1 + len(table.indexes)) for table, keys in self.writes.items())
+        written = sum(1 + write.entry_count for write in self.log.last.values())
         return ranges + len(self.reads.rows) + written
 
     def locks(self, most: int) -> Locks:
@@ -293,7 +293,8 @@ class Batch:
             for index, stored in table.indexes.items():
                 for key, write in writes.items():
                     old = (first := self.log.first[table, key]).replaced
-                    if not index.is_unaffected(old, write.entry):
+                    # A pending row that is written all the time would outrun each repair.
+                    if stored.has_pending or not index.is_unaffected(old, write.entry):
                         is_new = first.has_read and old is None
                         entries.add(stored.id, table.encode_key(key), write.entries(index), is_new)
         return entries

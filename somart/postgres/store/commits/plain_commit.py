@@ -114,9 +114,10 @@ _COUNTED = """, counted as (
     on conflict (table_id, stripe) do update set rows = c.rows + excluded.rows
 )"""
 # The parts of one statement run in no defined order, so an entry that stays is left alone by both.
+# `not in` hashes the new entries, whereas `<> all` would compare each with each old one.
 _CLEARED = """, cleared as (
-    delete from soma.entries
-    where owner = any(?::bytea[]) and entry <> all(?::bytea[]) and exists (table accepted)
+    delete from soma.entries where owner = any(?::bytea[])
+        and entry not in (select unnest(?::bytea[])) and exists (table accepted)
 )"""
 _ADDED = f""", added as (
     insert into soma.entries select w.* from accepted, {_rows("bytea", "bytea")} w

@@ -1,4 +1,4 @@
-"""Revisions 3 and 4 of the schema: index entries, and ranges as parameters (design/storage.md).
+"""Schema revisions 3, 4 and 6: index entries, and ranges as parameters (design/storage.md).
 
 A node sends the entries of the indexes that it knows with its commit. For any other write, such as
 a manual one, the server replaces the row's entries by a *pending* entry. Reads return the
@@ -77,16 +77,6 @@ begin
         (select value from soma.rows where table_id = i.machine_id and key = substr(owner, 9)),
         i.initial
     ) || substr(entry, 8 + position('\x00'::bytea in substr(entry, 9))) end;
-end $$;
-
-create function soma.write_entries(cleared bytea[], owners bytea[], added bytea[]) returns void
-language plpgsql {PLANS} as $$
-begin
-    delete from soma.entries where owner = any(cleared);
-    insert into soma.entries
-        select case when i.machine_id is null then e else soma.with_state(i, e, o) end, o
-        from unnest(added, owners) w(e, o) join soma.indexes i on i.id = substr(o, 1, 8)
-        where not i.retired;
 end $$;
 
 -- Follows written states, and makes written rows pending in the indexes that are not `known`.
@@ -375,5 +365,65 @@ begin
         end if;
     end loop;
     return outdated;
+end $$;
+"""
+
+ROW_DIGEST = "sha256(int8send(written) || kind::bytea || value)"
+"""Covers what a row's entries depend on. Its version would not do, as manual SQL may keep that."""
+
+REVISION_6 = rf"""
+-- Replaces the entries of the `cleared` owners, and leaves those alone that stay. The planner takes
+-- any array for small, so `not in` hashes it, whatever the statistics of the table say.
+create or replace function soma.write_entries(cleared bytea[], owners bytea[], added bytea[])
+returns void language plpgsql {PLANS} as $$
+begin
+    select array_agg(case when i.machine_id is null then e else soma.with_state(i, e, o) end),
+        array_agg(o) into added, owners
+        from unnest(added, owners) w(e, o) join soma.indexes i on i.id = substr(o, 1, 8)
+        where not i.retired;
+    delete from soma.entries where owner = any(cleared) and entry not in (select unnest(added));
+    insert into soma.entries select e, o from (select unnest(added), unnest(owners)) w(e, o)
+        where e not in (
+            select unnest(array(select entry from soma.entries where owner = any(cleared)))
+        );
+end $$;
+
+-- Stores the entries that a node has computed for the rows `cleared`, which it read without a lock,
+-- and moves the build on to `continues_at`. Returns false and does nothing if the index's own row
+-- has changed since: another node was faster, or the build has started again.
+create or replace function soma.index_rows(locks bigint[], index_id bytea, index_xmin text,
+    continues_at bytea, digests bytea[], cleared bytea[], owners bytea[], added bytea[]
+) returns boolean language plpgsql {PLANS} as $$
+declare
+    of_table int;
+    changed bytea[];
+begin
+    perform soma.lock(locks, array_fill(true, array[cardinality(locks)]));
+    -- This keeps manual SQL out. The slot's writers must not wait for a long transaction of that.
+    perform set_config('lock_timeout', '200ms', true);
+    lock table soma.gate in row exclusive mode;
+    select table_id into of_table from soma.indexes
+        where id = index_id and xmin::text = index_xmin and not retired;
+    if not found then
+        return false;
+    end if;
+
+    changed := array(select o from unnest(cleared, digests) w(o, d) where d is distinct from (
+        select {ROW_DIGEST} from soma.rows where table_id = of_table and key = substr(o, 9)
+    ));
+    if cardinality(changed) > 0 then
+        -- A write of other fields has left its row without entries.
+        insert into soma.entries select index_id || '\x00fe'::bytea || substr(o, 9), o
+            from unnest(changed) o
+            where (select true from soma.rows where table_id = of_table and key = substr(o, 9))
+            and (select true from soma.entries where owner = o limit 1) is null;
+        cleared := array(select unnest(cleared) except select unnest(changed));
+        select array_agg(e), array_agg(o) into added, owners from unnest(added, owners) w(e, o)
+            where o not in (select unnest(changed));
+    end if;
+    perform soma.write_entries(cleared, owners, added);
+    update soma.indexes set next_key = continues_at
+        where id = index_id and next_key is distinct from continues_at;
+    return true;
 end $$;
 """

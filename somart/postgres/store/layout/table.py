@@ -199,6 +199,11 @@ class Write:
             self._entries[index] = index.entries(self.key, self.entry)
         return self._entries[index]
 
+    @property
+    def entry_count(self) -> int:
+        """How many entries were computed for it, and at least one for each index."""
+        return max(len(self.table.indexes), sum(map(len, self._entries.values())))
+
     def state_rows(self) -> list[tuple[PostgresTable, Key]]:
         """Return the states that its entries depend on, which must not change during its commit."""
         return [(one.machine, self.key) for one in self.table.indexes.values() if one.machine]
