@@ -217,6 +217,8 @@ class SimulatedDatabase:
     Rows of `[encrypted]` slots are stored unencrypted.
     """
 
+    built_entries = 0
+
     def __init__(self, disk: SimulatedDisk) -> None:
         self.path = _PATH
         self.disk = disk

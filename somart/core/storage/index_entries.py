@@ -25,6 +25,9 @@ class SortedEntries:
 
     def replace(self, old: list[bytes], new: list[bytes]) -> None:
         """Replace the entries of one row."""
+        if len(old) > 1 and (unchanged := set(old).intersection(new)):
+            old = [entry for entry in old if entry not in unchanged]
+            new = [entry for entry in new if entry not in unchanged]
         for entry in old:
             if entry >= FIRST:
                 self._sorted.remove(entry)

@@ -207,7 +207,7 @@ class Index:
         heads, tail, flags = [b""], b"", 0
         for column in self.columns:
             if column.has_items:
-                parts = list(map(column.encode, column.values(key, row, state)))
+                parts = list(map(column.encode, _distinct(column.values(key, row, state))))
                 heads, tail = [tail + part for part in dict(parts)], b""
                 for _, flag in parts:
                     flags |= flag
@@ -251,6 +251,11 @@ class Index:
             end = entry.find(0xFF if column.descending else 0, at, at + column.room) + 1
             parts.append(entry[at : (at := end or at + column.room + HASH_BYTES)])
         return parts
+
+
+def _distinct(items: list[Value]) -> Iterable[Value]:
+    """Drop repeated Strings. Other items can be equal and have different flags, as 1 and 1.0 do."""
+    return dict.fromkeys(items) if {*map(type, items)} == {str} else items
 
 
 def _first_steps(column: Column) -> list[Step]:

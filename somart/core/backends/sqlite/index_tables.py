@@ -28,6 +28,7 @@ from ...storage.value_codec import decode
 from ..tables.table import StoredRows
 from .disk_health import StorageHealth
 from .encryption import SEALED
+from .index_batch import IndexBatch
 from .table_rows import SqlRows
 
 _FORMAT = f"{FORMAT + 1}, Unicode {unidata_version}"
@@ -110,6 +111,8 @@ class IndexTables:
         self.run: Callable[..., Any] = connection.execute
         self.tables: dict[SqlIndex, int] = {}
         self.next_keys: dict[SqlIndex, str | None] = {}
+        self.built_entries = 0
+        self._batches: dict[int, IndexBatch] = {}
         self._invalid: set[int] = set()
         self._damaged: set[SqlIndex] = set()
         if connection.table_exists("main", "soma_indexes"):
@@ -170,6 +173,8 @@ class IndexTables:
                 after = {entry for key in keys for entry in index.entries_of(key, new)}
                 self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
                 self._insert(number, after - before)
+                if number in self._batches:
+                    self._batches[number].note_removed(before - after)
             except apsw.CorruptError:
                 self._damaged.add(index)
                 raise
@@ -198,23 +203,52 @@ class IndexTables:
         return True
 
     def index_page(self, index: SqlIndex) -> None:
-        """Index the next page of rows, after creating the index if it is new."""
+        """Take the next step of a build, after creating the index if it is new."""
+        next_key = self.next_keys.get(index, "")
+        with self._connection:
+            number = self.tables.get(index) or self._create(index)
+            # After a failure or a restart, the batch is collected again.
+            batch = self._batches.pop(number, None) or IndexBatch(next_key or "")
+            if not batch.is_closed:
+                self._collect(index, batch)
+            if batch.is_closed:
+                self._write_some(index, number, batch)
+            is_written = batch.is_drained and not batch.outdated
+            if is_written:
+                next_key = batch.next_key
+                self.run("UPDATE soma_indexes SET next_key = ? WHERE id = ?", (next_key, number))
+        self.tables[index], self.next_keys[index] = number, next_key
+        if not is_written:
+            self._batches[number] = batch
+
+    def _collect(self, index: SqlIndex, batch: IndexBatch) -> None:
+        """Add the entries of the next page of rows to a batch."""
         sql = f'SELECT * FROM "{index.rows}" WHERE key >= ? ORDER BY key'
         entries: list[bytes] = []
         size, next_key = 0, None
-        with self._connection:
-            number = self.tables.get(index) or self._create(index)
-            with closing(self.run(sql, (self.next_keys.get(index, ""),))) as rows:
-                for count, row in enumerate(rows):
-                    if count == limits.ROWS_PER_PAGE or size > limits.PAGE_BYTES:
-                        next_key = row[0]
-                        break
-                    state = self.row(index.states, row[0]) if index.states else None
-                    entries += index.index.entries(row[0], _decoded(row), state)
-                    size += len(row[1])
-            self._insert(number, entries)
-            self.run("UPDATE soma_indexes SET next_key = ? WHERE id = ?", (next_key, number))
-        self.tables[index], self.next_keys[index] = number, next_key
+        with closing(self.run(sql, (batch.next_key,))) as rows:
+            for count, row in enumerate(rows):
+                if _is_step_full(count, entries) or size > limits.PAGE_BYTES:
+                    next_key = row[0]
+                    break
+                state = self.row(index.states, row[0]) if index.states else None
+                entries += index.index.entries(row[0], _decoded(row), state)
+                size += len(row[1])
+        batch.add(entries, next_key)
+        self.built_entries += len(entries)
+        # With one entry for each row, sorting saves too little to be worth the memory.
+        if next_key is None or batch.size >= limits.INDEX_SORT_BYTES or not index.index.has_items:
+            batch.close()
+
+    def _write_some(self, index: SqlIndex, number: int, batch: IndexBatch) -> None:
+        """Write the next entries of a batch, and the current ones of some outdated rows."""
+        entries: list[bytes] = []
+        count = 0
+        while batch.outdated and not _is_step_full(count, entries):
+            entries += index.entries_of(batch.outdated.pop(), self.row)
+            count += 1
+        entries += batch.take(limits.INDEX_STEP_ENTRIES)
+        self._insert(number, entries)
 
     def _create(self, index: SqlIndex) -> int:
         self.run(_CATALOG)
@@ -259,6 +293,7 @@ class IndexTables:
             self._invalid.remove(number)
 
     def _remove(self, number: int) -> None:
+        self._batches.pop(number, None)
         try:
             with self._connection:
                 self._unregister(number)
@@ -271,6 +306,10 @@ class IndexTables:
         for (trigger,) in self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall():
             self.run(f'DROP TRIGGER "{trigger}"')
         self.run("DELETE FROM soma_indexes WHERE id = ?", (number,))
+
+
+def _is_step_full(rows: int, entries: list[bytes]) -> bool:
+    return rows >= limits.ROWS_PER_PAGE or len(entries) >= limits.INDEX_STEP_ENTRIES
 
 
 def _decoded(row: tuple[Any, ...] | None) -> TableEntry | None:

@@ -45,6 +45,9 @@ class StoredIndex(Protocol):
 class IndexStorage(Protocol):
     """The stored indexes of a database."""
 
+    built_entries: int
+    """How many entries its builds have computed."""
+
     def index(self, index: Index, rows: Any, states: Any) -> StoredIndex:
         """Return an index of one of the database's `RowStore`s. Building it creates it."""
 
@@ -129,6 +132,7 @@ class TableIndex(Generic[Indexed]):
     ) -> None:
         self.index, self.table, self.machine = index, table, machine
         self._host = host
+        self._rows_built_in_memory = 0
         self._sources = (table,) if machine is None else (table, machine)
         self.reset()
         for source in self._sources:
@@ -212,7 +216,15 @@ class TableIndex(Generic[Indexed]):
         if self.machine is not None:
             self.machine.ready()
         keys = self.table.keys(self._built_to, limits.ROWS_PER_PAGE)
-        self._memory.replace([], [entry for key in keys for entry in self.entries_of(key)])
+        budget = limits.INDEX_STEP_ENTRIES
+        for key in keys:
+            if budget <= 0:
+                return True
+            entries = self.entries_of(key)
+            self._memory.replace([], entries)
+            self._built_to = key
+            self._rows_built_in_memory += 1
+            budget -= len(entries)
         self._is_in_memory = len(keys) < limits.ROWS_PER_PAGE
         self._built_to = None if self._is_in_memory else keys[-1]
         return not self._is_in_memory
@@ -239,9 +251,10 @@ class TableIndex(Generic[Indexed]):
         If they are incomplete, it first builds for no longer than a scan is going to take.
         """
         if not (self._is_in_memory or self.complete):
-            pages = self.table.total() // limits.ROWS_PER_PAGE if self.table.resident else 0
-            for _ in range(1 + pages // _SCAN_SPEEDUP):
-                self.build_some()
+            rows = max(limits.ROWS_PER_PAGE, self.table.total() // _SCAN_SPEEDUP + 1)
+            goal = self._rows_built_in_memory + rows
+            while self.build_some() and self.table.resident and self._rows_built_in_memory < goal:
+                pass
         if self._is_in_memory:
             return self._memory
         if (stored := self.stored()) is None or not stored.complete:

@@ -1,0 +1,62 @@
+"""The entries that an index build collects, so that it can write them in their order. No I/O.
+
+The words of a few rows are spread over the whole index. Writing them at once would rewrite most of
+its pages in every step.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable, Iterator
+from heapq import merge
+from io import BytesIO
+from itertools import islice
+
+from ...storage.indexes import key_of, keys_of
+
+
+class IndexBatch:
+    """The entries of the rows from `first_key` up to `next_key`, or to the end if that is None.
+
+    It collects them until it is closed, and then hands them out until it `is_drained`. It omits
+    the rows that have lost an entry meanwhile, and lists them as `outdated`.
+    """
+
+    def __init__(self, first_key: str) -> None:
+        self.first_key = first_key
+        self.next_key: str | None = first_key
+        self.size = 0
+        self.is_closed = False
+        self.is_drained = False
+        self.outdated: list[str] = []
+        self._omitted: set[str] = set()
+        self._runs: list[Iterator[bytes]] = []
+        self._merged: Iterator[bytes] = iter(())
+
+    def add(self, entries: list[bytes], next_key: str | None) -> None:
+        """Add the entries of the next rows. Packed, they take a third of the memory."""
+        entries = sorted(entries)
+        packed = b"".join(entries)
+        lengths = array("I", map(len, entries))
+        self._runs.append(map(BytesIO(packed).read, lengths))
+        self.size += len(packed) + lengths.itemsize * len(lengths)
+        self.next_key = next_key
+
+    def close(self) -> None:
+        self._merged = merge(*self._runs)
+        self.is_closed = True
+
+    def note_removed(self, entries: Iterable[bytes]) -> None:
+        """Omit the rows from which a commit removes entries. That commit may still fail."""
+        for key in sorted(set(keys_of(entries)) - self._omitted):
+            if self.first_key <= key and (self.next_key is None or key < self.next_key):
+                self._omitted.add(key)
+                self.outdated.append(key)
+
+    def take(self, most: int) -> list[bytes]:
+        """Remove and return the lowest entries."""
+        entries = list(islice(self._merged, most))
+        self.is_drained = len(entries) < most
+        if self._omitted:
+            return [entry for entry in entries if key_of(entry) not in self._omitted]
+        return entries
