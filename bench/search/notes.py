@@ -9,7 +9,9 @@ import argparse
 import csv
 import http.client
 import json
+import os
 import re
+import resource
 import shutil
 import sys
 import time
@@ -26,7 +28,7 @@ import psycopg
 ROOT = Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT), str(ROOT / "bench")]
 
-from request_costs import Meter, cpu_seconds, print_row, running_rig  # noqa: E402
+from request_costs import Meter, cpu_seconds, print_row, running_rig, wait_for  # noqa: E402
 
 from bench.grown.dataset import PASSWORD, Dataset, email_of  # noqa: E402
 
@@ -37,6 +39,7 @@ QUERIES = [*PREFIXES, "the", "new time", "the and"]
 REPETITIONS = 10
 EDITED_NOTES = 25
 FIELDS = "id", "org", "author", "title", "body"
+PARENT, CHILDREN_TICKS = 1, slice(13, 15)  # in `process_status`
 
 GIN_TABLE = """create table notes (id bigint primary key, org bigint, author text, title text,
     body text, words tsvector generated always as (to_tsvector('simple', title || ' ' || body))
@@ -142,11 +145,15 @@ def database_bytes(rig, name):
     return rig.admin.execute(size, [name]).fetchone()[0]
 
 
-def measure_gin(rig, notes):
+def load_gin(rig, notes):
     rig.admin.execute("drop database if exists gin")
     rows = [[note[field] for field in FIELDS] for note in notes]
     url = rig.load_sql(rig.database("gin"), GIN_TABLE, {"notes": rows})
-    rig.load_sql(url, GIN_INDEXES, {})
+    return rig.load_sql(url, GIN_INDEXES, {})
+
+
+def measure_gin(rig, notes):
+    url = load_gin(rig, notes)
     disk_bytes = database_bytes(rig, "gin")
     with psycopg.connect(url, autocommit=True, prepare_threshold=None) as link:
         link.execute("set enable_seqscan = off; set enable_indexscan = off")  # so that GIN is used
@@ -220,6 +227,44 @@ def measure_soma(rig, notes, url):
     return Figures(results, times, *edit_costs, disk_bytes)
 
 
+def all_cpu_seconds(rig):
+    """Return the CPU time of the commands and nodes that have ended, and of their sessions."""
+    sessions = "select from pg_stat_activity where datname <> 'postgres'"
+    wait_for(lambda: not rig.admin.execute(sessions).rowcount, "the sessions to end")
+    time.sleep(1)  # until the server has reaped them
+    server = process_status(rig.admin.info.backend_pid)[PARENT]
+    ticks = sum(map(int, process_status(server)[CHILDREN_TICKS]))
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return children.ru_utime + children.ru_stime + ticks / os.sysconf("SC_CLK_TCK")
+
+
+def process_status(pid):
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+
+
+def report_restore(rig, notes):
+    """Compare a restore and the first start with loading the notes and building GIN."""
+
+    def seconds_of(action, *arguments):
+        before = all_cpu_seconds(rig)
+        action(*arguments)
+        return all_cpu_seconds(rig) - before
+
+    def start():
+        rig.serve(rig.folder / "product" / "main.cell", url).server.stop()
+
+    rig.soma("backup", "--database", rig.url_of("soma"), "-o", "backup.json")
+    rig.admin.execute("drop database if exists restored")
+    url = rig.database("restored")
+    restore = seconds_of(rig.soma, "restore", "backup.json", "--database", url)
+    first_start = seconds_of(start)
+    gin = seconds_of(load_gin, rig, notes)
+    print(
+        f"\nA restore until ready on PostgreSQL: {restore:.1f} s, a start of {first_start:.1f} s,"
+        f" against {gin:.1f} s with GIN ({(restore + first_start) / gin:.1f}x)"
+    )
+
+
 def print_figures(name, matches, values):
     gin, on_postgres, fts, embedded = values
     cells = []
@@ -257,7 +302,8 @@ def main():
             measure_fts(rig, notes),
             measure_soma(rig, notes, None),
         ]
-    report(systems, len(notes))
+        report(systems, len(notes))
+        report_restore(rig, notes)
 
 
 if __name__ == "__main__":

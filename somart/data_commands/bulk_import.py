@@ -253,8 +253,8 @@ class _Load:
                 written += count
                 yield f"storing: {written:,} rows and index entries"
         await self._transact(self._loader.publish, loaded)  # so that no handler is halfway
-        while self._loader.index_some():
-            yield "building indexes"
+        for progress in self._loader.build_indexes():
+            yield progress
 
     async def _copy_stored(
         self, loaded: Sequence[TableHandle], total: int

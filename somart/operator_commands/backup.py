@@ -198,7 +198,7 @@ def restore_data(file: str, data: str) -> int:
     try:
         with progress(status):
             summary = parts.load("standalone").restore_directory(
-                path, Path(data), verifying, writing
+                path, Path(data), verifying, writing, status.report
             )
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {reason_of(error)}")
@@ -237,7 +237,7 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None, pr
                 return read(f"restoring{which}")
 
             header = read("restoring").header
-            omitted = postgres.restore(url, header, rows, key_file_of(key_file))
+            omitted = postgres.restore(url, header, rows, key_file_of(key_file), status.report)
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {reason_of(error)}")
         return 1
@@ -260,13 +260,19 @@ class _Progress:
     def __init__(self, action: str) -> None:
         self._action = action
         self._size = 0
+        self._reported = ""
         self.done = 0
+
+    def report(self, text: str) -> None:
+        """Show `text` until the next pass."""
+        self._reported = text
 
     def meter(self, action: str, file: Path) -> Meter:
         """Return a function that counts the lines of a new pass over `file`."""
 
         def counted(lines: Iterable[bytes]) -> Iterator[bytes]:
             self._action, self._size, self.done = action, file.stat().st_size, 0
+            self._reported = ""
             for line in lines:
                 self.done += len(line)
                 yield line
@@ -276,7 +282,7 @@ class _Progress:
     def __str__(self) -> str:
         size = self._size
         share = f" ({100 * self.done // size}%)" if size else ""
-        return f"{self._action}: {self.done >> 20} MiB{share}"
+        return self._reported or f"{self._action}: {self.done >> 20} MiB{share}"
 
 
 def reason_of(error: Exception) -> str:

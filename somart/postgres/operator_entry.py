@@ -34,12 +34,13 @@ def restore(
     header: Mapping[str, Any],
     rows: Callable[[], Iterable[list[Any]]],
     key_file: Path | None,
+    report: Callable[[str], None],
 ) -> Counter[str]:
     """Load a backup into unused databases, as `restore_databases` does. Raises SomaError."""
     require_driver()
     from .sharded.backup import restore_databases
 
-    return restore_databases(url, header, rows, key_file)
+    return restore_databases(url, header, rows, key_file, report)
 
 
 def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:

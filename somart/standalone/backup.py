@@ -18,7 +18,7 @@ from ..core.backends.program_facts import facts_of
 from ..core.backends.version_rows import GONE
 from ..core.bus.program_fingerprint import digests_of
 from ..core.protocols.key_versions import encode_version
-from .backup_tables import VersionSource, kept_tables, table_backups
+from .backup_tables import VersionSource, index_definitions, kept_tables, table_backups
 
 if TYPE_CHECKING:
     from ..core.backends.sqlite.engine import StandaloneEngine
@@ -61,6 +61,7 @@ class BackupSnapshot:
             "time": engine.clock(),
             "revision": self.revision,
             **facts_of(spec),
+            "indexes": index_definitions(engine),
             "in_etcd": [
                 t.name for t in engine.tables if t.strong and spec.manifest.etcd is not None
             ],

@@ -1,4 +1,4 @@
-"""Point-in-time copies of a node's tables for a backup, and the empty tables of a restore.
+"""Point-in-time copies of a node's tables for a backup, and the tables and indexes of a restore.
 
 The file format is in `core/backends/backup_file.py`.
 """
@@ -6,18 +6,22 @@ The file format is in `core/backends/backup_file.py`.
 from __future__ import annotations
 
 import sys
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import chain
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from ..core.backends.backup_file import Report
+from ..core.backends.backup_indexes import indexing_progress, restorable_indexes
 from ..core.backends.history.write_buffer import BUCKETS, PAGES, HistoryBuffer
 from ..core.backends.placement import ADDED_FIELDS
 from ..core.backends.sqlite.staging_tables import NEXT
+from ..core.backends.sqlite.table_rows import SqlRows
 from ..core.backends.tables.table import Table
 from ..core.backends.version_rows import STAMPS, VersionInfo, VersionSnapshot
+from ..core.base import limits
 from ..core.model.slot_properties import SlotRules
 from ..core.storage.rows import Key, TableEntry
 from ..core.txn.sessions import REVOCATIONS
@@ -190,3 +194,22 @@ def create_tables(database: Database, layouts: Iterable[tuple[str, bool, bool]])
         tables.append(Table(name, _DURABLE, log))
         tables[-1].textual = textual
     database.prepare(tables)
+
+
+def index_definitions(engine: StandaloneEngine) -> dict[str, list[str]]:
+    """Return the indexes of each table whose entries may be stored."""
+    tables = (table for table in engine.stored() if not table.rules.encrypted)
+    return {table.name: sorted(table.indexes) for table in tables if table.indexes}
+
+
+def build_indexes(database: Database, header: Mapping[str, Any], report: Report) -> None:
+    """Build the costly indexes of a restore: those on the words or items of large tables.
+
+    A node drops the stored indexes of a table that fits in its memory, so it builds the others.
+    """
+    for name, index in restorable_indexes(header):
+        rows = database.rows_of(Table(name, _DURABLE))
+        if index.has_items and isinstance(rows, SqlRows) and rows.more_than(limits.ROWS_PER_TURN):
+            stored = database.index_storage().index(index, rows, None)
+            while stored.build_some():
+                report(indexing_progress(name, stored.file.built_entries))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from ..core.backends.sqlite.engine import StandaloneEngine
 
 if TYPE_CHECKING:
-    from ..core.backends.backup_file import Meter, RestoreSummary
+    from ..core.backends.backup_file import Meter, Report, RestoreSummary
     from ..core.node.backend_interface import NodeBackend, NodeContext
 
 
@@ -24,8 +24,10 @@ def open_backend(context: NodeContext) -> NodeBackend:
     return StandaloneBackend(context)
 
 
-def restore_directory(file: Path, data: Path, verifying: Meter, writing: Meter) -> RestoreSummary:
+def restore_directory(
+    file: Path, data: Path, verifying: Meter, writing: Meter, report: Report
+) -> RestoreSummary:
     """Restore a backup into an empty data directory. Raises BackupError, SomaError or OSError."""
     from .restore import restore  # lazy: only an operator's command needs it
 
-    return restore(file, data, verifying=verifying, writing=writing)
+    return restore(file, data, verifying=verifying, writing=writing, report=report)

@@ -14,7 +14,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..core.backends.backup_file import BackupError, BackupReader, Meter, RestoreSummary, verify
+from ..core.backends.backup_file import (
+    BackupError,
+    BackupReader,
+    Meter,
+    Report,
+    RestoreSummary,
+    verify,
+)
 from ..core.backends.sqlite.database import DATABASE, RESTORING, Changes, Database
 from ..core.backends.sqlite.engine import wall_clock
 from ..core.backends.version_rows import (
@@ -31,7 +38,7 @@ from ..core.protocols.id_ranges import REGION_FIRST, first_id_after_restore, reg
 from ..core.protocols.id_ranges import TABLE as ID_TABLE
 from ..core.protocols.key_versions import decode_version
 from .backup import COUNTER
-from .backup_tables import create_tables
+from .backup_tables import build_indexes, create_tables
 
 BATCH_ROWS = 5_000
 """The number of rows restored per transaction."""
@@ -44,7 +51,12 @@ _EMPTY = ("lost+found", RESTORING)
 
 
 def restore(
-    file: Path, data: Path, anew: bool = False, verifying: Meter = iter, writing: Meter = iter
+    file: Path,
+    data: Path,
+    anew: bool = False,
+    verifying: Meter = iter,
+    writing: Meter = iter,
+    report: Report = lambda _text: None,
 ) -> RestoreSummary:
     """Atomically restore a backup into the directory `data`.
 
@@ -69,7 +81,7 @@ def restore(
         shutil.rmtree(work, ignore_errors=True)  # left by an interrupted restore
         make_folder(work)
         with file.open("rb") as lines:
-            _write(BackupReader(writing(lines), str(file)), work)
+            _write(BackupReader(writing(lines), str(file)), work, report)
         (work / DATABASE).replace(data / DATABASE)
         sync_folder(data)
     except BaseException:
@@ -90,13 +102,14 @@ def _is_database_file(path: Path) -> bool:
     return path.name.startswith(DATABASE)
 
 
-def _write(reader: BackupReader, folder: Path) -> None:
+def _write(reader: BackupReader, folder: Path, report: Report) -> None:
     database = Database(folder)
     try:
         writer = _RestoreWriter(reader.header, database)
         for row in reader:
             writer.take(row)
         writer.end()
+        build_indexes(database, reader.header, report)
     finally:
         database.close()
     if any(one.name != DATABASE for one in folder.iterdir()):

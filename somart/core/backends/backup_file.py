@@ -20,6 +20,8 @@ CHUNK_BYTES = 32 * 1024
 
 Meter = Callable[[Iterable[bytes]], Iterable[bytes]]
 """Passes on the lines of a backup as they are read, so that a command can count them."""
+Report = Callable[[str], None]
+"""Shows the progress of a restore after it has read the last line."""
 
 
 class BackupError(Exception):

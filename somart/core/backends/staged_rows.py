@@ -63,8 +63,8 @@ class BulkLoader(Protocol):
     def publish(self, tables: Sequence[Any]) -> None:
         """Make all rows visible at once, unless the last step of `write` has done so."""
 
-    def index_some(self) -> bool:
-        """Continue to build the indexes of published rows, and return whether more remains."""
+    def build_indexes(self) -> Iterator[str]:
+        """Build the indexes of the published rows, and yield the progress after each step."""
 
 
 class StagedRows:
@@ -195,12 +195,12 @@ class StagedRows:
                 page, size = [], 0
         yield page
 
-    def entry_pages(self, table: TableHandle, index: Index) -> Iterator[list[tuple[bytes]]]:
+    def entry_pages(self, table: TableHandle, index: Index) -> Iterator[list[bytes]]:
         """Yield the entries of an index in their order."""
         name = self._index_name(table, index)
         entries = self._run(f"select entry from {name} where {_LIVE} order by entry")
         while page := list(islice(entries, 4 * limits.BULK_PAGE_ROWS)):
-            yield page
+            yield [entry for (entry,) in page]
 
     # --- see `Reader` -----------------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import trio
 
+from ...core.backends.backup_file import Report
 from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.node.database_url import FIRST, DatabaseUrl
@@ -18,6 +19,7 @@ from ...core.storage.rows import Key
 from ..store.administration.backup import DatabaseSnapshot, begin_snapshot
 from ..store.administration.catalog import PLACEMENT
 from ..store.administration.restore import load_backup, restoring
+from ..store.administration.restored_indexes import build_indexes
 from ..store.batches.locks import table_lock
 from ..store.connections.connection import Blocking, Pool, connect
 from .identity import (
@@ -113,6 +115,7 @@ def restore_databases(
     header: Mapping[str, Any],
     lines: Callable[[], Iterable[list[Any]]],
     key_file: Path | None,
+    report: Report,
 ) -> Counter[str]:
     """Load a backup, and return the number of omitted rows of each [local] slot.
 
@@ -120,7 +123,9 @@ def restore_databases(
     """
     if not url.further:
         with restoring(url, header) as connection:
-            return load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
+            omitted = load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
+            build_indexes(connection, header, report)
+        return omitted
     if "distribution" not in header:
         raise SomaError(
             "the backup does not record which slots are sharded: restore it into one database, "
@@ -135,6 +140,7 @@ def restore_databases(
         for name, connection in zip(placement.members, connections, strict=True):
             is_held = partial(_is_held, placement.current, name)
             omitted = load_backup(connection, header, lines(), key_file, is_held)
+            build_indexes(connection, header, report)
             write_identity(connection, placement, name)
     return omitted
 

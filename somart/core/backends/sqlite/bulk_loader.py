@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Generator, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
@@ -82,5 +82,10 @@ class EmbeddedLoader(BulkLoader):
             assert rows is not None
             table.replace(rows, engine.revision, lambda: None)
 
-    def index_some(self) -> bool:
-        return self._engine.index_some()
+    def build_indexes(self) -> Iterator[str]:
+        assert self._engine.database is not None
+        storage = self._engine.database.index_storage()
+        before = storage.built_entries
+        while self._engine.index_some():
+            entries = storage.built_entries - before
+            yield f"building indexes: {entries:,} entries" if entries else "building indexes"

@@ -28,6 +28,10 @@ from .conversion import COUNTER, LOCAL_RESPONSES, RecordCipher, StoredRow, due_r
 
 Source = Callable[[], Iterable[StoredRow]]
 
+_INDEXES = """select name, array_agg(definition order by definition)
+    from soma.indexes join soma.tables t on t.id = table_id where not retired
+    group by name order by name"""
+
 
 def begin_snapshot(connection: Blocking) -> None:
     """Make a transaction that has just begun a snapshot without time limits. Raises SomaError."""
@@ -66,6 +70,7 @@ class DatabaseSnapshot:
         for name, log in tables:
             for target, source in self._targets(name, partial(self._rows, name, log)):
                 self._sources.setdefault(target, []).append(source)
+        ((has_indexes,),) = connection.execute("select to_regclass('soma.indexes') is not null")
         self.header = {
             **facts,
             "program": meta["program"],
@@ -76,6 +81,7 @@ class DatabaseSnapshot:
             "counters": counters,
             "proof": meta.get("proof"),
             "tables": [[name, name in logs, False, False] for name in sorted(self._sources)],
+            "indexes": dict(connection.execute(_INDEXES).fetchall()) if has_indexes else {},
             "ids": ids,
             "ticks": {},  # the `#ticks` tables have them all
             "stale": False,

@@ -64,7 +64,7 @@ class PostgresLoader(BulkLoader):
                 yield from _copy_rows(connection, staged, table)
                 for index in staged.layouts[table].indexes:
                     entries = staged.entry_pages(table, index)
-                    yield from _copy_entries(connection, table.index_id(index.text), entries)
+                    yield from copy_entries(connection, table.index_id(index.text), entries)
             self._validate(connection, staged, tables)
             ids = [table.id for table in tables]
             connection.execute("select soma.count(%s::int[], %s::int[])", (ids, counts))
@@ -91,8 +91,8 @@ class PostgresLoader(BulkLoader):
         for table in tables:
             table.notify(None)
 
-    def index_some(self) -> bool:
-        return False
+    def build_indexes(self) -> Iterator[str]:
+        return iter(())
 
 
 def _copy_rows(connection: Blocking, staged: StagedRows, table: PostgresTable) -> Iterator[int]:
@@ -105,12 +105,13 @@ def _copy_rows(connection: Blocking, staged: StagedRows, table: PostgresTable) -
         yield len(page)
 
 
-def _copy_entries(
-    connection: Blocking, index_id: bytes, entries: Iterator[list[tuple[bytes]]]
+def copy_entries(
+    connection: Blocking, index_id: bytes, entries: Iterator[list[bytes]]
 ) -> Iterator[int]:
+    """Store pages of entries, and yield the size of each."""
     for page in entries:
         with connection.cursor().copy("copy soma.entries (entry, owner) from stdin binary") as copy:
             copy.set_types(("bytea", "bytea"))
-            for (entry,) in page:
+            for entry in page:
                 copy.write_row((index_id + entry, index_id + entry.rpartition(SEPARATOR)[2]))
         yield len(page)

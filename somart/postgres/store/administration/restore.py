@@ -1,7 +1,6 @@
 """Loads a backup into an unused database, with COPY and in one transaction.
 
-The format is in `core/backends/backup_file.py`. The nodes build the indexes, as they know the
-queries.
+The format is in `core/backends/backup_file.py`.
 """
 
 from __future__ import annotations

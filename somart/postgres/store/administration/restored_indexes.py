@@ -1,0 +1,59 @@
+"""Builds the indexes of a restore in bulk, while no node can see the database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from psycopg import RawCursor
+
+from ....core.backends.backup_file import Report
+from ....core.backends.backup_indexes import indexing_progress, restorable_indexes
+from ....core.errors import SomaError
+from ....core.model.slot_properties import SlotRules
+from ....core.storage.indexes import Index
+from ..connections.connection import Blocking
+from ..layout.table import PostgresTable
+from .bulk_loader import copy_entries
+from .index_maintenance import ROWS_FROM_KEY
+
+# Sorting all entries once costs a fraction of inserting each into two B-trees.
+_DROP_TREES = """alter table soma.entries drop constraint entries_pkey;
+    drop index soma.entries_owner_idx"""
+_CREATE_TREES = """alter table soma.entries add primary key (entry);
+    create index on soma.entries (owner)"""
+_REGISTER = "insert into soma.indexes (id, table_id, definition) values (%s, %s, %s)"
+
+
+def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Report) -> None:
+    """Add the indexes of a backup whose rows are loaded."""
+    ids: dict[str, int] = dict(connection.execute("select name, id from soma.tables").fetchall())
+    connection.execute(_DROP_TREES)
+    total = 0
+    for name, index in restorable_indexes(header):
+        if name not in ids:
+            continue
+        table = PostgresTable(name, SlotRules(), log=False)
+        table.id = ids[name]
+        index_id = table.index_id(index.text)
+        # If a row is encrypted or damaged, the index is left to the nodes.
+        with suppress(SomaError), connection.transaction():
+            connection.execute(_REGISTER, (index_id, table.id, index.text))
+            for count in copy_entries(connection, index_id, _entry_pages(connection, table, index)):
+                total += count
+                report(indexing_progress(name, total))
+    report(f"sorting {total:,} index entries")
+    connection.execute(_CREATE_TREES)
+
+
+def _entry_pages(connection: Blocking, table: PostgresTable, index: Index) -> Iterator[list[bytes]]:
+    cursor = RawCursor(connection)
+    next_key = b""
+    while rows := cursor.execute(ROWS_FROM_KEY, (table.id, next_key), binary=True).fetchall():
+        entries = []
+        for encoded, _digest, *row in rows:
+            key = table.decode_key(encoded)
+            entries += index.entries(key, table.decode(key, *row))
+        yield entries
+        next_key = rows[-1][0] + b"\0"
