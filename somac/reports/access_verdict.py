@@ -20,7 +20,16 @@ from ..verify.access_file import (
     line_text,
     read_access_file,
 )
-from ..verify.access_table import COPY_TO, AccessTable, Entry, Grant, Line, route_name, slot_names
+from ..verify.access_table import (
+    ACT_AS,
+    COPY_TO,
+    AccessTable,
+    Entry,
+    Grant,
+    Line,
+    route_name,
+    slot_names,
+)
 from ..verify.logic.model_cache import ModelCache
 from ..verify.results.finding_messages import LISTED
 from ..verify.results.findings import INCONCLUSIVE, PROVED, VIOLATED, Finding
@@ -153,9 +162,10 @@ class AccessReview:
 
 
 def _action(line: Line) -> str:
-    verbs = [operation for operation in line.operations if not operation.startswith(COPY_TO)]
+    verbs = [x for x in line.operations if not x.startswith((COPY_TO, ACT_AS))]
     targets = [x.removeprefix(COPY_TO) for x in line.operations if x.startswith(COPY_TO)]
     actions = [f"{', '.join(verbs)} `{line.slot}`"] if verbs else []
+    actions += (f"{x} in `{line.slot}`" for x in line.operations if x.startswith(ACT_AS))
     actions += (f"see values of `{line.slot}` in {target}" for target in targets)
     return "; ".join(actions)
 

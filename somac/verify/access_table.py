@@ -16,6 +16,8 @@ from ..resolve.code.bodies import Body
 
 COPY_TO = "copy to "
 """Begins the operation of a line about protected values that become public."""
+ACT_AS = "act as "
+"""Begins the operation of a line about who has a role in a tenant."""
 
 ANONYMOUS = "anonymous"
 """Includes all other classes, because anybody can log out."""

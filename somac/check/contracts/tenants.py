@@ -20,6 +20,7 @@ from ...frontend.text_edits import Edit
 from ...resolve.access.audiences import is_public_slot
 from ...resolve.access.policies import is_protected, policies_of
 from ...resolve.access.tenants import Tenant, tenant_of
+from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ..context import CheckContext, warning
 
 _ROLE_KINDS = ("Variant", "String", "Bool", "Unit", "Any", "Never")
@@ -31,6 +32,8 @@ def check_tenant(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _role_errors(context, tenant)
         yield from _open_grants(context, tenant)
         yield from (_unmarked_slot(*unmarked) for unmarked in unmarked_slots(context.program))
+        if _may_reuse_keys(context, tenant.slot):
+            yield from _orphaned_slots(context.program, tenant)
 
 
 def without_tenant_handlers(program: Program, diagnostic: Diagnostic) -> Diagnostic:
@@ -70,6 +73,38 @@ def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
             problem = f"every member could write '{slot.name}', which holds {content}"
             fix = f'say who may: `policy "…" [{missing}] for row in {slot.name} {{ … }}`'
             yield tenant_error(slot, problem, fix)
+
+
+def _may_reuse_keys(context: CheckContext, tenants: n.Slot) -> bool:
+    """Return whether handlers delete tenants, and none creates one under a generated key."""
+    uses = [use for use in context.effects.on_slot(tenants) if not use.body.is_test]
+    for write in (use for use in uses if use.name == "set" and use.args):
+        draws_uuid = any(use.name == "uuid" for use in context.effects.own(write.body))
+        if draws_uuid or inserting_handlers(context.program, write.args[0]) is not None:
+            return False
+    return {"set", "delete"} <= {use.name for use in uses}
+
+
+def _orphaned_slots(program: Program, tenant: Tenant) -> Iterator[Diagnostic]:
+    """Report the slots whose rows no chain of required foreign keys ties to their tenant."""
+    keys = [key for cell in program.all_cells for key in foreign_keys(cell)]
+    required = [key for key in keys if not type_at(program, key.slot, key.path).optional]
+    tied = [tenant.slot]
+    for parent in tied:  # grows during iteration
+        tied += [x.slot for x in required if x.parent(program) is parent and x.slot not in tied]
+    for cell in program.all_cells:
+        for slot in slots_of(cell).values():
+            expires = any(prop.name == "ttl" for prop in slot.properties)  # it can have no such key
+            if (path := tenant.field_of(slot)) and slot not in tied and not expires:
+                message = (
+                    f"rows of '{slot.name}' may outlive their tenant, and a new tenant with the"
+                    " same key would inherit them"
+                )
+                fix = (
+                    f"add `references({path} -> {tenant.slot.name}, cascade)`, or create tenants"
+                    " under keys from `next_id()` or `uuid()`"
+                )
+                yield warning("W135", message, slot, fix)
 
 
 def unmarked_slots(program: Program) -> Iterator[tuple[n.Cell, n.Slot, str]]:

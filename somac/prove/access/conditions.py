@@ -9,7 +9,7 @@ exists, the solver has proved that each access satisfies one of the grants.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import KEY
@@ -22,11 +22,14 @@ from ..smt import terms as t
 from ..smt.terms import FALSE, Symbol, Term
 from ..symbolic.execution import Execution
 from .queries import Query, columns_in
-from .rows import OTHER, Access, AccessContext
+from .rows import Access, AccessContext
 from .standing import Classes, Standing, literals_compared_with, plain_words
 
 Candidates = dict[str, Term]
 OWN = "own "
+ROLE = "role "
+THROUGH = "through "
+WITH = "with "
 _TYPE_OF_PART = {"member": v.LIST, "atom": v.STRING, "int": v.INT, "truth": v.BOOL}
 
 
@@ -73,20 +76,15 @@ def with_excluded_roles(grants: list[Grant], classes: Classes) -> list[Grant]:
     return [*of_named, *(completed(grant) for grant in grants if grant.who == ANY_ROLE)]
 
 
-def gaps_in(run: Execution, formula: Term) -> set[Symbol]:
-    """Return the symbols that stand for code that is not modelled."""
+def with_other_gaps(run: Execution, formula: Term) -> Term:
+    """Return a formula in which the code that is not modelled may have other results."""
     unknowns = (term.data for term in t.subterms([formula]) if t.has_role(term, "unknown"))
-    return {symbol for symbol in unknowns if symbol.name in run.gaps}
-
-
-def varied(formula: Term, symbols: Collection[Symbol]) -> Term:
-    """Return a formula in which some symbols may have other values."""
+    symbols = {symbol for symbol in unknowns if symbol.name in run.gaps}
 
     def change(term: Term, args: tuple[Term, ...]) -> Term | None:
         if term.op != "apply" or term.data not in symbols:
             return None
-        other = term.data._replace(version=OTHER + term.data.version)
-        return t.apply(other, term.sort, *args)
+        return t.apply(term.data._replace(version="other"), term.sort, *args)
 
     return t.rewriter(change)(formula) if symbols else formula
 
@@ -117,7 +115,8 @@ def token_roles(standing: Standing, formula: Term) -> Candidates:
     roles, position = standing.request.field("roles"), t.variable("role")
     role = v.item_of(roles, position).atom
     return {
-        f"role {plain_words(name)}": t.exists(
+        ROLE
+        + plain_words(name): t.exists(
             position, t.and_(roles.member(position), t.eq(role, t.string(name)))
         )
         for name in literals_compared_with([role], [formula])
@@ -128,25 +127,30 @@ def claims(standing: Standing, formulas: Iterable[Term], ignored: Iterable[Term]
     """Return for each claim that one of its tests holds, unless the `ignored` terms read it."""
 
     def claims_in(terms: Iterable[Term]) -> set[str]:
-        return {symbol.path[0][1:] for symbol in _claim_symbols(standing, terms)}
+        return {symbol.path[0][1:] for symbol in claim_symbols(standing, terms)}
 
     skipped = claims_in(ignored)
     if not claims_in(formulas := list(formulas)) - skipped:
         return {}
     tests = (x for x in t.subterms(formulas) if x.op == "=" or _is_flag(x))
     return _any_of(
-        (f"claim {plain_words(name)}", test)
+        (f"claim {plain_words(name)}{_literal_in(test)}", test)
         for test in tests
         if not test.free
         for name in claims_in([test]) - skipped
     )
 
 
+def _literal_in(test: Term) -> str:
+    is_literal = test.op == "=" and test.args[1].op == "constant"
+    return f" is {plain_words(str(test.args[1].data))}" if is_literal else ""
+
+
 def have_expected_types(context: AccessContext, standing: Standing, formula: Term) -> Term:
     """Return that each claim has its declared type, or else the one that a formula tests."""
     record = claims_record(context.program)
     parts: dict[str, set[str]] = {}
-    for symbol in _claim_symbols(standing, [formula]):
+    for symbol in claim_symbols(standing, [formula]):
         parts.setdefault(symbol.path[0], set()).add(symbol.part)
     expected = []
     for step, used in parts.items():
@@ -157,7 +161,7 @@ def have_expected_types(context: AccessContext, standing: Standing, formula: Ter
     return t.and_(*expected)
 
 
-def _claim_symbols(standing: Standing, terms: Iterable[Term]) -> list[Symbol]:
+def claim_symbols(standing: Standing, terms: Iterable[Term]) -> list[Symbol]:
     whole = t.subterms([standing.request.field("claims").size])
     names = {x.data.name for x in whole if t.has_role(x, "input") and x.data.part == "size"}
     inputs = (term.data for term in t.subterms(terms) if t.has_role(term, "input"))
@@ -165,11 +169,14 @@ def _claim_symbols(standing: Standing, terms: Iterable[Term]) -> list[Symbol]:
 
 
 def lookups(
-    names: Mapping[str, str], formulas: Iterable[Term], counts: Callable[[Term], bool]
+    standing: Standing,
+    names: Mapping[str, str],
+    formulas: Iterable[Term],
+    counts: Callable[[Term], bool],
 ) -> Candidates:
-    """Return for some tables that one of the lookups that count finds a row."""
+    """Return for some tables that a lookup finds a row, under the caller's name or otherwise."""
     return _any_of(
-        (f"through {names[row.data.name]}", row)
+        ((THROUGH if is_of_user(standing, row) else WITH) + names[row.data.name], row)
         for row in columns_in(formulas)
         if row.data.part == HAS and row.data.name in names and not row.free and counts(row)
     )
@@ -209,18 +216,6 @@ def secrets(
     return _any_of(tests)
 
 
-def flags_of_row(context: AccessContext, access: Access, formula: Term) -> Candidates:
-    """Return both outcomes of each test of the stored row, such as `if published`."""
-    if access.old is None:
-        return {}
-    outcomes: Candidates = {}
-    for path in context.paths_of(access.table):
-        value = context.value_at(access.table, access.key, access.row, path)
-        for name, test in _tests_of(path, [value.truth, value.atom], formula):
-            outcomes |= {f"if {name}": test, f"unless {name}": t.not_(test)}
-    return outcomes
-
-
 def flags_of_caller(
     context: AccessContext, standing: Standing, formula: Term, classes: Classes
 ) -> Candidates:
@@ -231,7 +226,7 @@ def flags_of_caller(
         symbol = column.data
         if symbol.name in names and is_of_user(standing, column) and not column.free:
             field = plain_words("".join((names[symbol.name], *symbol.path)))
-            tests += [(f"if {name}", test) for name, test in _tests_of(field, [column], formula)]
+            tests += [(f"if {name}", test) for name, test in literal_tests(field, column, formula)]
     return _any_of(tests)
 
 
@@ -240,13 +235,13 @@ def is_of_user(standing: Standing, column: Term) -> bool:
     return standing.user.atom in (column.args[0], *column.args[0].args)
 
 
-def _tests_of(field: str, parts: Sequence[Term], formula: Term) -> Iterator[tuple[str, Term]]:
-    for part in parts:
-        if _is_flag(part) and part in t.subterms([formula]):
-            yield field, part
-        elif part.sort == "String" and part.op == "apply":
-            for literal in literals_compared_with([part], [formula]):
-                yield f"{field} is {plain_words(literal)}", t.eq(part, t.string(literal))
+def literal_tests(field: str, part: Term, formula: Term) -> Iterator[tuple[str, Term]]:
+    """Yield the tests of one part of a field: that it is true, or a literal of the formula."""
+    if _is_flag(part):
+        yield field, part
+    elif part.data.part == "atom":
+        for literal in literals_compared_with([part], [formula]):
+            yield f"{field} is {plain_words(literal)}", t.eq(part, t.string(literal))
 
 
 def _is_flag(term: Term) -> bool:

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
-from ...frontend.declarations.foreign_keys import VALUE
+from ...frontend.declarations.policies import READ
 from ...frontend.declarations.tenant_slots import has_members_policy
 from ...resolve.access.policies import restricting
-from ...verify.access_table import OUTSIDER, UNDECIDED, Grant
+from ...verify.access_table import NOT_ROLES, OUTSIDER, UNDECIDED, Grant
 from ..memory_model import values as v
-from ..memory_model.state import BEFORE, HAS
-from ..memory_model.tables import Table
+from ..memory_model.state import BEFORE
 from ..smt import terms as t
 from ..smt.solver import Solver
 from ..smt.terms import Symbol, Term
@@ -21,9 +20,10 @@ from ..symbolic.execution import Execution
 from . import conditions
 from .conditions import Candidates
 from .queries import Query, columns_in
+from .requirements import Case, Requirements
 from .row_lemmas import RowFacts
 from .rows import NEW, Access, AccessContext
-from .standing import Standing, plain_words
+from .standing import Standing
 
 _KEY = t.apply(Symbol("input", "the key"), "String")
 
@@ -40,11 +40,28 @@ class PolicyGrants:
     def of(self, slot: n.Slot, operation: str) -> list[Grant]:
         """Return the grants of an operation. Raises SolverError and Unmodelled."""
         access, exists = self._any_access(slot, operation)
-        permitted = self._standing.permits(access, BEFORE)
+        standing = self._standing
+        standing.log.outcomes.clear()
+        permitted = standing.permits(access, BEFORE)
         if (exists, permitted) not in self._decided:  # Most operations share their policies.
-            decision = _Decision(self._context, self._standing, self._run, access, permitted)
-            self._decided[exists, permitted] = decision.grants(exists, self._facts, self._solver)
+            tenant = standing.tenant_of(access.table, _KEY, access.row, BEFORE)
+            self._decided[exists, permitted] = self._grants(access, exists, permitted, tenant)
         return self._decided[exists, permitted]
+
+    def of_roles(self, tenants: n.Slot) -> Iterator[tuple[str, list[Grant]]]:
+        """Yield each role in a tenant, with the users to whom the declaration gives it."""
+        access, _ = self._any_access(tenants, READ)
+        self._standing.log.outcomes.clear()
+        tenant = self._standing.tenant_of(access.table, _KEY, access.row, BEFORE)
+        for role, has_role in self._standing.classes(tenant, t.TRUE).conditions.items():
+            if role not in NOT_ROLES:
+                yield role, self._grants(access, t.TRUE, has_role, None)
+
+    def _grants(
+        self, access: Access, exists: Term, permitted: Term, tenant: v.Value | None
+    ) -> list[Grant]:
+        decision = _Decision(self._context, self._standing, self._run, access, permitted, tenant)
+        return decision.grants(exists, self._facts, self._solver)
 
     def _any_access(self, slot: n.Slot, operation: str) -> tuple[Access, Term]:
         """Return an access to an arbitrary row, and the condition that it is of this operation."""
@@ -73,35 +90,32 @@ class _Decision:
         run: Execution,
         access: Access,
         permitted: Term,
+        tenant: v.Value | None,
     ) -> None:
-        self._context, self._standing, self._run = context, standing, run
+        self._context, self._standing = context, standing
         self._table, self._permitted = access.table, permitted
-        tenant = standing.tenant_of(access.table, _KEY, access.row, BEFORE)
         self._classes = standing.classes(tenant, permitted)
         of_role = list(self._classes.conditions.values())
         self._candidates = self._find_candidates(access, permitted, of_role)
+        self._required = Requirements(context, standing, access, permitted, standing.log)
         self._unchanged = self._unchanged_fields(access)
-        self._variations = self._find_variations(access.table, permitted, of_role)
-        # No missing parent, claim of the wrong type or Int too long for a key is worth a condition.
-        parents = columns_in([tenant.number, tenant.atom] if tenant else [])
-        bounds = (x for x in t.subterms([permitted]) if t.is_call(x, "fits_key") and not x.free)
+        self._stays_permitted = conditions.with_other_gaps(run, permitted)
+        # Neither a missing parent nor a claim of the wrong type is worth a condition.
+        read = columns_in([tenant.number, tenant.atom] if tenant else [])
+        parents = (column for column in read if column.data.name != access.table.name)
         self._is_usual = t.and_(
-            *bounds,
             conditions.have_expected_types(context, standing, permitted),
-            *(
-                BEFORE.has(x.data.name, x.args[0])
-                for x in parents
-                if x.data.name != self._table.name
-            ),
+            *(BEFORE.has(column.data.name, column.args[0]) for column in parents),
         )
 
     def grants(self, exists: Term, facts: RowFacts, solver: Solver) -> list[Grant]:
         classes = self._classes
         admitted = {who: t.and_(x, self._permitted) for who, x in classes.conditions.items()}
         if has_members_policy(self._context.slot_of(self._table)):
-            del admitted[OUTSIDER]  # even if the role is not modelled, or reads the clock
-        groups = classes.conditions, admitted, self._candidates, self._unchanged, self._variations
-        terms = [self._permitted, self._is_usual, *(x for group in groups for x in group.values())]
+            admitted.pop(OUTSIDER, None)  # even if the role is not modelled, or reads the clock
+        groups = classes.conditions, admitted, self._candidates, self._unchanged
+        terms = [term for group in groups for term in group.values()]
+        terms += [self._is_usual, self._stays_permitted, *self._required.terms]
         self._query = Query(self._context, t.and_(exists, classes.assumed), terms, facts.about)
         self._query.load(solver)
         grants = [grant for pair in admitted.items() for grant in self._of_class(*pair)]
@@ -111,32 +125,38 @@ class _Decision:
         query, candidates = self._query, self._candidates
         # In `p.published || p.author == caller.user`, the author needs a grant of their own.
         sufficient: list[str] = []
+        is_unconditional = self._suffices(self._case(who, []))
         for name, holds in candidates.items():
             is_new = query.may_hold([is_admitted, holds], ([candidates[x]] for x in sufficient))
-            if is_new and not self._remainder(who, [name]) and self._remainder(who, []):
+            if is_new and self._suffices(self._case(who, [name])) and not is_unconditional:
                 sufficient.append(name)
-                yield Grant(who, (name,))
+                yield self._grant(who, self._case(who, [name]))
         for names in conditions.minimal_sets(query, is_admitted, candidates, sufficient):
-            yield Grant(who, (*names, *self._remainder(who, names, sufficient)))
+            yield self._grant(who, self._case(who, names, sufficient))
 
-    def _remainder(self, who: str, true: Sequence[str], false: Sequence[str] = ()) -> list[str]:
-        """Describe what else the policies look at, unless the `true` candidates suffice."""
-        query, permitted = self._query, self._permitted
+    def _case(self, who: str, true: Sequence[str], false: Sequence[str] = ()) -> Case:
+        grounds = {name: self._candidates[name] for name in true}
         stated = [self._standing.tenant_path(self._table), *conditions.own_paths(true)]
-        given = [self._classes.conditions[who], self._is_usual]
-        given += (self._candidates[name] for name in true)
-        given += (term for path, term in self._unchanged.items() if path in stated)
-        others = [[self._candidates[name]] for name in false]
-        if not query.may_hold(given, [[permitted], *others]):
-            return []
-        fields = [
-            name
-            for name, varied in self._variations.items()
-            if name not in stated and query.may_hold([*given, permitted], [[varied], *others])
-        ]
-        if UNDECIDED in fields:
-            return [UNDECIDED]
-        return [f"depending on {', '.join(fields) or 'other data'}"]
+        kept = (term for path, term in self._unchanged.items() if path in stated)
+        return Case(
+            [self._classes.conditions[who], *grounds.values()],
+            grounds,
+            [self._candidates[name] for name in false],
+            [self._is_usual, *kept],
+        )
+
+    def _suffices(self, case: Case, further: Sequence[Term] = ()) -> bool:
+        return not case.may_hold(self._query, [*case.usual, *further], [self._permitted])
+
+    def _grant(self, who: str, case: Case) -> Grant:
+        if not case.grounds and self._suffices(case):
+            return Grant(who)
+        if case.may_hold(self._query, [self._permitted], [self._stays_permitted]):
+            return Grant(who, (*case.grounds, UNDECIDED))
+        names, terms = self._required.of(self._query, case, self._candidates)
+        if not self._suffices(case, terms):
+            names.append("depending on other data")
+        return Grant(who, (*case.grounds, *names))
 
     def _find_candidates(self, access: Access, permitted: Term, of_role: list[Term]) -> Candidates:
         context, standing = self._context, self._standing
@@ -146,7 +166,7 @@ class _Decision:
             conditions.ownership(context, standing, access, permitted)
             | conditions.token_roles(standing, permitted)
             | conditions.claims(standing, [permitted], of_role)
-            | conditions.lookups(others, [permitted], lambda row: row is not own_row)
+            | conditions.lookups(standing, others, [permitted], lambda row: row is not own_row)
         )
 
     def _unchanged_fields(self, access: Access) -> dict[str, Term]:
@@ -159,22 +179,6 @@ class _Decision:
             parts = (old.number, new.number), (old.atom, new.atom)
             unchanged[path] = t.and_(new.is_(*v.PRESENT), *(t.eq(*pair) for pair in parts))
         return unchanged
-
-    def _find_variations(self, own: Table, permitted: Term, of_role: list[Term]) -> dict[str, Term]:
-        """Return the policies for another value of each field that is not part of the role."""
-        names = self._context.names_except()
-        known = {column.data for column in columns_in(of_role)}
-        fields = {UNDECIDED: conditions.gaps_in(self._run, permitted)}
-        columns = columns_in([permitted])
-        in_keys = set(t.subterms(column.args[0] for column in columns))  # `through` names those
-        for column in (column for column in columns if column not in in_keys):
-            symbol, path = column.data, "".join(column.data.path[:1])
-            is_own = (symbol.name, column.args[0]) == (own.name, _KEY)
-            if symbol.part != HAS and (is_own or symbol not in known):
-                own_name = path[1:] or VALUE
-                name = own_name if is_own else names.get(symbol.name, "state") + path
-                fields.setdefault(plain_words(name), set()).add(symbol)
-        return {name: conditions.varied(permitted, fields[name]) for name in sorted(fields)}
 
 
 def _any_request(context: AccessContext) -> v.Value:

@@ -36,7 +36,7 @@ def closed(term: Term) -> Term:
 
 
 class Query:
-    """A formula, and further `terms` that the questions about it may use.
+    """A formula, and further `terms` that the questions about it may use or negate.
 
     Its methods raise SolverError if the solver cannot decide a question.
     """
@@ -52,11 +52,16 @@ class Query:
         self._known = list(facts([*self.parts, *self._ground.values()]))
         self._context, self._script = context, Script()
 
+    def without_sums(self, term: Term) -> Term:
+        return self._ground[term]
+
     def load(self, solver: Solver, more: Sequence[Term] = ()) -> None:
         """Send the query to a solver. `more` are terms that are made from those in `parts`."""
         self._solver = solver
         self._ground = {term: term for term in more} | self._ground
         required, named = [*self.parts, *self._known], list(self._ground.values())
+        # A filter that fails for an Int too long for a key would seem to let any row pass.
+        required += (x for x in t.subterms([*required, *named]) if t.is_call(x, "fits_key"))
         for term in (*required, *axioms([*required, *named], self._context.tables.by_name)):
             self._script.require(term)
         for term in named:
@@ -72,7 +77,12 @@ class Query:
         return outcome == "sat"
 
     def _conjunction(self, terms: Iterable[Term]) -> str:
-        return f"(and true {' '.join(self._script.name(self._ground[x]) for x in terms)})"
+        return f"(and true {' '.join(map(self._name, terms))})"
+
+    def _name(self, term: Term) -> str:
+        if term in self._ground:
+            return self._script.name(self._ground[term])
+        return f"(not {self._script.name(self._ground[t.not_(term)])})"
 
 
 def may_hold(context: AccessContext, solver: Solver, formula: Term, facts: Facts) -> bool:

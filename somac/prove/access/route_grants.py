@@ -23,6 +23,7 @@ from ..symbolic.execution import Unmodelled
 from . import conditions
 from .conditions import Candidates
 from .queries import Query, may_hold
+from .requirements import Case, Requirements
 from .row_lemmas import RowFacts
 from .rows import Access
 from .standing import Classes, Standing
@@ -71,73 +72,82 @@ class RouteGrants:
             if restricting(context.program, context.slot_of(access.table), access.operation != READ)
         ]
         try:
-            exceeds = t.or_(*(self._exceeds(*pair)[0] for pair in unchecked))
+            exceeds = t.or_(*(t.and_(happens, self._is_denied(x)) for x, happens in unchecked))
         except (Unmodelled, RecursionError):
             return unchecked
         is_possible = may_hold(context, self._solver, exceeds, self._facts.about_tenants)
         return unchecked if is_possible else []
 
-    def _exceeds(self, access: Access, happens: Term) -> tuple[Term, Term]:
-        """Return the conditions that an access exceeds the policies, and that they permit it."""
-        permitted = self._standing.ever_permits(access)
+    def _is_denied(self, access: Access) -> Term:
         is_client = t.and_(t.not_(self._caller.is_system), self._passes_guards)
-        return t.and_(happens, t.not_(permitted), is_client), permitted
+        return t.and_(is_client, t.not_(self._standing.ever_permits(access)))
 
     def _grants(self, access: Access, happens: Term) -> list[Grant]:
-        standing = self._standing
-        exceeds, permitted = self._exceeds(access, happens)
-        tenant = self._tenant_of(access)
-        if tenant and access.cause and (cause := self._tenant_of(access.cause)):
-            exceeds = t.and_(exceeds, t.eq(self._tenant_key(tenant), self._tenant_key(cause)))
-        if exceeds is FALSE:
+        is_denied, tenant = self._is_denied(access), self._tenant_of(access)
+        if (exceeds := t.and_(happens, is_denied)) is FALSE:
             return []
         later = access.state if access.is_later else BEFORE
-        classes = standing.classes(tenant, exceeds, later, self._creates(tenant))
-        inserted = self._facts.of_insertions(self._trace, t.and_(exceeds, classes.assumed))
-        formula = t.and_(exceeds, classes.assumed, *inserted)
-        gaps = conditions.gaps_in(self._trace.run, permitted)
-        return self._decide(access, formula, happens, classes, conditions.varied(permitted, gaps))
+        classes = self._standing.classes(tenant, exceeds, later, self._creates(tenant))
+        known = [classes.assumed]
+        if tenant and access.cause and (cause := self._tenant_of(access.cause)):
+            known.append(t.eq(self._tenant_key(tenant), self._tenant_key(cause)))
+        known += self._facts.of_insertions(self._trace, t.and_(exceeds, *known))
+        grants = self._decide(access, happens, is_denied, classes._replace(assumed=t.and_(*known)))
+        return conditions.with_excluded_roles(list(grants), classes)
 
     def _decide(
-        self, access: Access, formula: Term, happens: Term, classes: Classes, may_permit: Term
-    ) -> list[Grant]:
-        """`may_permit` are the policies, if the code that is not modelled behaves otherwise."""
+        self, access: Access, happens: Term, is_denied: Term, classes: Classes
+    ) -> Iterator[Grant]:
         context, standing = self._context, self._standing
-        of_role = list(classes.conditions.values())
-        candidates = conditions.ownership(context, standing, access, formula)
+        candidates = self._candidates(access, happens, is_denied, classes)
+        of_caller = conditions.flags_of_caller(context, standing, happens, classes)
+        required = Requirements(
+            context, standing, access, happens, self._trace.log, self._arguments
+        )
+        stays_denied = conditions.with_other_gaps(self._trace.run, is_denied)
+        admitted = {who: t.and_(x, happens) for who, x in classes.conditions.items()}
+        groups = admitted, classes.conditions, candidates, of_caller
+        terms = [*(x for group in groups for x in group.values()), stays_denied, *required.terms]
+        query = Query(context, t.and_(is_denied, classes.assumed), terms, self._facts.about)
+        parts = [query.without_sums(happens), *query.parts]
+        candidates |= self._credentials(access, parts, classes) | of_caller
+        query.load(self._solver, list(candidates.values()))
+        if not query.may_hold([happens]):
+            return
+        if FOUNDER in admitted and query.may_hold([admitted.pop(FOUNDER)]):
+            yield Grant(FOUNDER, self._signed)
+        for who, is_admitted in admitted.items():
+            for names in conditions.minimal_sets(query, is_admitted, candidates):
+                grounds = {name: candidates[name] for name in names}
+                case = Case([classes.conditions[who], *grounds.values()], grounds)
+                further, _ = required.of(query, case, candidates)
+                marks = [UNDECIDED] if case.may_hold(query, [happens], [stays_denied]) else []
+                yield Grant(who, (*names, *further, *self._signed, *marks))
+
+    def _candidates(
+        self, access: Access, happens: Term, is_denied: Term, classes: Classes
+    ) -> Candidates:
+        standing, exceeds = self._standing, t.and_(happens, is_denied)
+        candidates = conditions.ownership(self._context, standing, access, exceeds)
         candidates |= conditions.token_roles(standing, t.and_(happens, self._passes_guards))
         if access.old and access.operation != READ and USER in classes.conditions:
             candidates["can read it"] = standing.permits(access._replace(operation=READ), BEFORE)
-        of_caller = conditions.flags_of_caller(context, standing, happens, classes)
         if self._trace.passwords:
             candidates["knows a password"] = t.or_(*self._trace.passwords)
-        flags = conditions.flags_of_row(context, access, happens)
-        terms = [may_permit, *of_role, *candidates.values(), *of_caller.values(), *flags.values()]
-        query = Query(context, formula, terms, self._facts.about)
-        candidates |= self._credentials(access, query, classes) | of_caller
-        query.load(self._solver, list(candidates.values()))
-        if not query.may_hold():
-            return []
-        grants = []
-        for who, is_in_class in classes.conditions.items():
-            relevant = {} if who == FOUNDER else candidates  # A new tenant has nobody's rows.
-            for names in conditions.minimal_sets(query, is_in_class, relevant):
-                given = [is_in_class, *(candidates[name] for name in names)]
-                names += (x for x, test in flags.items() if not query.may_hold(given, [[test]]))
-                marks = [UNDECIDED] if query.may_hold([*given, may_permit]) else []
-                grants.append(Grant(who, (*names, *self._signed, *marks)))
-        return conditions.with_excluded_roles(grants, classes)
+        return candidates
 
-    def _credentials(self, access: Access, query: Query, classes: Classes) -> Candidates:
+    def _credentials(self, access: Access, parts: list[Term], classes: Classes) -> Candidates:
         """Return the candidates that are about what the caller has sent, or is listed in."""
         context, standing = self._context, self._standing
         others = context.names_except(*classes.tables)
         reads = (x for x, _ in self._trace.accesses.values() if x.operation == READ)
         unchecked = {read.table.name for read in reads}
         hidden = {table: x for table, x in context.names_except().items() if table in unchecked}
-        sent = conditions.secrets(hidden, query.parts, self._arguments, access)
-        listed = conditions.lookups(others, query.parts, partial(conditions.is_of_user, standing))
-        return conditions.claims(standing, query.parts, classes.conditions.values()) | listed | sent
+        sent = conditions.secrets(hidden, parts, self._arguments, access)
+        listed = conditions.lookups(
+            standing, others, parts, partial(conditions.is_of_user, standing)
+        )
+        return conditions.claims(standing, parts, classes.conditions.values()) | listed | sent
 
     def _tenant_of(self, access: Access) -> v.Value | None:
         """Return the tenant of the row. An update that may move it concerns either one."""

@@ -26,7 +26,7 @@ from ..symbolic.functions import key_number
 from ..symbolic.keys import components
 from ..symbolic.steps import Step
 from .queries import TrustedRules, columns_in, may_hold
-from .rows import NEW, OTHER, Access, AccessContext
+from .rows import NEW, Access, AccessContext
 from .traces import LATER, Trace
 
 
@@ -68,7 +68,6 @@ class RowFacts:
         self._writes = cache(self._find_writes)
         self._repeated_part = cache(self._find_repeated_part)
         self._is_lasting = cache(self._prove_lasting)
-        self._has_new_keys = cache(self._prove_new_keys)
 
     def about(self, terms: Sequence[Term]) -> Iterator[Term]:
         """Yield facts about the rows that formulas read."""
@@ -90,8 +89,7 @@ class RowFacts:
     ) -> Iterator[Term]:
         lasting: Lemmas = {}
         for term, column in self._fields_in(terms):
-            is_later = term.data.version and not term.data.version.startswith((NEW, OTHER))
-            if is_later and is_lasting(column):
+            if term.data.version not in ("", NEW) and is_lasting(column):
                 lasting[column] = column.lasting_value
         return self._instances(terms, lasting)
 
@@ -167,29 +165,18 @@ class RowFacts:
         return None
 
     def _prove_lasting(self, column: Column) -> bool:
-        if self._is_cleared(column) or not self._has_new_keys(column.table):
+        """Prove that each write has a key from one counter, or the value that its key has had."""
+        counters, others = set(), []
+        for access, condition, trace in self._writes(column.table):
+            if access.old is None and (counter := _counter_of(access.key, trace)):
+                counters.add(counter)
+            elif access.old is None or not self._is_tenant(column):  # A rule keeps the tenant.
+                is_same = t.eq(column.in_row(access.new), column.lasting_value(access.key))
+                others.append(t.and_(condition, t.not_(is_same)))
+        if len(counters) != 1 or self._is_cleared(column):
             return False
-        if self._is_tenant(column):  # A rule rejects any change.
-            return True
-        for access, condition, _ in self._writes(column.table):
-            if access.old:
-                is_same = t.eq(column.in_row(access.old), column.in_row(access.new))
-                changes = t.and_(condition, t.not_(is_same))
-                lemmas = {column: column.lasting_value} | self._key_lemmas([changes])
-                if self._may_hold(changes, lemmas):
-                    return False
-        return True
-
-    def _prove_new_keys(self, table: Table) -> bool:
-        """Return whether each insertion has a key from `uuid`, or all from one `next_id`."""
-        counters = set()
-        for access, condition, trace in self._writes(table):
-            if access.old is None:
-                if counter := _counter_of(access.key, trace):
-                    counters.add(counter)
-                elif self._may_hold(condition, self._key_lemmas([condition])):
-                    return False
-        return len(counters) == 1
+        lemma: Lemmas = {column: column.lasting_value}
+        return not any(self._may_hold(x, self._key_lemmas([x]) | lemma) for x in others)
 
     def _is_tenant(self, column: Column) -> bool:
         return tenant_path(self._context.slot_of(column.table)) == "".join(column.path)[1:]

@@ -22,8 +22,6 @@ from ..symbolic.keys import visible_key
 
 NEW = "new"
 """The version of the columns of an arbitrary row that is being stored."""
-OTHER = "other"
-"""Begins the version of a symbol whose value is varied, to see whether it matters."""
 _OF_OTHER_TABLES = {"machine": v.STRING, "jobs": v.MAP, "ids": v.UNIT}
 
 

@@ -59,7 +59,7 @@ class Scans:
         self._started = {id(body.root) for body in started if body}
 
     def source(self, body: Body, node: n.Node) -> n.Node | None:
-        """Return the operation on a slot whose rows are the value of a node, by their keys."""
+        """Return the node from which a node has the rows of a scan. A scan is its own source."""
         if id(node) not in self._sources:
             self._sources[id(node)] = None  # for a recursive helper
             self._sources[id(node)] = self._source(body, node)
@@ -70,13 +70,13 @@ class Scans:
             case n.Field() | n.Method() if use := self._effects.at(body, node):
                 return node if use.name in SCANS else None
             case n.Name(name) if let := self._single_lets(body).get(name):
-                return self.source(body, let.value)
+                return let.value if self.source(body, let.value) else None
             case n.Call(name, args):
                 target = self._resolution.call(body, node)
                 if isinstance(target, HandlerCall) and (result := self._result(target.body)):
-                    return self.source(target.body, result)
+                    return result if self.source(target.body, result) else None
                 if name in _STAGES and self._narrows(body, node):
-                    return self.source(body, args[0])
+                    return args[0] if self.source(body, args[0]) else None
         return None
 
     def is_passed_on(self, body: Body, node: n.Node) -> bool:

@@ -11,16 +11,19 @@ from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import ForeignKey, foreign_keys, type_at
 from ...frontend.declarations.policies import READ
 from ...resolve.access.tenants import tenant_of
+from ...resolve.annotations.claims import claims_record
 from ...verify.access_table import ANONYMOUS, ANY_ROLE, FOUNDER, MEMBER, NOT_ROLES, OUTSIDER, USER
 from ..memory_model import values as v
 from ..memory_model.state import BEFORE, State
 from ..memory_model.tables import Table
+from ..memory_model.type_paths import variants_of
 from ..memory_model.values import Value
 from ..smt import terms as t
 from ..smt.terms import FALSE, TRUE, Term
 from ..symbolic.execution import Caller, Execution, Progress
 from ..symbolic.interpreter import Interpreter
 from ..symbolic.keys import stored_key
+from .outcome_log import LoggingInterpreter, OutcomeLog
 from .rows import Access, AccessContext
 
 
@@ -40,6 +43,7 @@ class Standing:
 
     def __init__(self, context: AccessContext, run: Execution, request: Value) -> None:
         self.request, self.user = request, request.field("user")
+        self.log = OutcomeLog()
         self._context = context
         self._tenant = tenant_of(context.program)
         # No row expires while it is judged. The symbols have their own names, but share `gaps`.
@@ -48,7 +52,7 @@ class Standing:
 
     def _interpreter(self, state: State, caller: Caller | None = None) -> Interpreter:
         self._run.now, self._run.caller = Progress(state, origin=state), caller
-        return Interpreter(self._context, self._run)
+        return LoggingInterpreter(self._context, self._run, self.log)
 
     def ever_permits(self, access: Access) -> Term:
         """Return that the policies allow an access now, or would have at the request."""
@@ -162,12 +166,20 @@ class Standing:
                 yield role_name(program.variants[name].decl.name), t.eq(role.atom, t.string(name))
             return
         names += literals_compared_with(_alternatives(role.atom), [formula])
+        names += (name for x in _alternatives(role.atom) for name in self._variants_of_claim(x))
         tests = {}
         for name in names:
             kind = v.VARIANT if name in program.variants else v.STRING
             tests[role_name(name)] = t.and_(role.is_(kind), t.eq(role.atom, t.string(name)))
         yield from tests.items()
         yield ANY_ROLE, t.not_(t.or_(*tests.values()))
+
+    def _variants_of_claim(self, term: Term) -> Iterator[str]:
+        program = self._context.program
+        record = program.records.get(claims_record(program) or "")
+        if record and t.has_role(term, "input"):
+            for field in (x for x in record.fields if term.data.path == (f".{x.name}",)):
+                yield from variants_of(program, field.type)
 
 
 def role_name(literal: str) -> str:

@@ -12,12 +12,16 @@ from ...manifest import Manifest
 from ...resolve.access.policies import policies_of
 from ...resolve.access.public_copies import public_copies
 from ...resolve.access.rights import client_handlers
+from ...resolve.access.tenants import tenant_of
 from ...resolve.access.unchecked_code import unchecked_operations
 from ...verify.access_table import (
+    ACT_AS,
     ANONYMOUS,
+    ANY_ROLE,
     COPY_TO,
     NO_POLICY,
     UNDECIDED,
+    USER,
     AccessTable,
     Entry,
     Grant,
@@ -43,7 +47,8 @@ def access_table(
     solver.check("true")  # Without z3, every entry would be undecided.
     steps, trace = list(_steps(context)), cache(partial(trace_of, context))
     facts, names = RowFacts(context, steps, trace, solver), slot_names(program)
-    entries = list(_policy_entries(context, PolicyGrants(context, facts, solver)))
+    policies = PolicyGrants(context, facts, solver)
+    entries = [*_role_entries(program, policies), *_policy_entries(context, policies)]
     routes = {id(body.root) for body in client_handlers(program)}
     for step in steps:
         if (route := step.body) is None or id(route.root) not in routes:
@@ -64,6 +69,18 @@ def _steps(context: AccessContext) -> Iterator[Step]:
     yield from job_steps(context)
     if hook := start_hook_of(context):
         yield Step(hook.name, lambda code: [code.call(hook, [], hook.root)], hook)
+
+
+def _role_entries(program: Program, policies: PolicyGrants) -> Iterator[Entry]:
+    if (tenant := tenant_of(program)) is None:
+        return
+    try:
+        roles = list(policies.of_roles(tenant.slot))
+    except (SolverError, Unmodelled, RecursionError):
+        roles = [(ANY_ROLE, [Grant(USER, (UNDECIDED,))])]
+    slot = slot_names(program)[id(tenant.slot)]
+    for role, grants in roles:
+        yield from (Entry("", slot, ACT_AS + role, grant, tenant.node.span) for grant in grants)
 
 
 def _policy_entries(context: AccessContext, policies: PolicyGrants) -> Iterator[Entry]:

@@ -21,7 +21,7 @@ from ..memory_model.values import Value
 from ..smt import terms as t
 from ..smt.terms import FALSE, TRUE, Term
 from ..symbolic.execution import Execution
-from ..symbolic.interpreter import Interpreter
+from .outcome_log import LoggingInterpreter, OutcomeLog
 from .rows import Access, AccessContext
 from .scans import PICKS, TESTS, guarded_code, scans_of
 from .traced_memory import Job, Run, TracedMemory
@@ -48,19 +48,21 @@ class _OpenScan:
         return self._item(position)
 
 
-class Tracer(Interpreter):
+class Tracer(LoggingInterpreter):
     """The interpreter of one transaction. `passwords` are the results of `check_password`."""
 
     context: AccessContext
     memory: TracedMemory
 
-    def __init__(self, context: AccessContext, run: Execution, entry: Body) -> None:
-        super().__init__(context, run)
+    def __init__(
+        self, context: AccessContext, run: Execution, entry: Body, log: OutcomeLog
+    ) -> None:
+        super().__init__(context, run, log)
         self.memory.entry, self.memory.node = entry, entry.root
         self.passwords: list[Term] = []
         self._effects = effects_of(context.program)
         self._scans = scans_of(context.program)
-        self._reads: dict[int, list[Access]] = {}  # by the id of the slot operation
+        self._reads: dict[int, list[Access]] = {}  # of the latest value of each node, by its id
         self._open: dict[int, _OpenScan] = {}  # by the id of the node that passes it on
         self._loop_rows: dict[int, list[Access]] = {}  # by the id of the code that uses them
 
@@ -100,8 +102,11 @@ class Tracer(Interpreter):
         """Record the rows of a scan that a node uses, or else leave that to its user."""
         if isinstance(node, n.Call) and node.args and node.name in (PICKS | TESTS):
             self._use_matches(node)
-        source = self._scans.source(self.frame.body, node)
+        if (source := self._scans.source(self.frame.body, node)) is None:
+            return value
+        # A variable keeps its own scan, even if the same code has run again with other rights.
         reads = [read for read in self._reads.get(id(source), ()) if not read.is_checked]
+        self._reads[id(node)] = reads
         self._open.pop(id(node), None)
         if not (reads and value.cases):
             return value

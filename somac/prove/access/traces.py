@@ -24,6 +24,7 @@ from ..smt.terms import TRUE, Term
 from ..symbolic.callers import request_to
 from ..symbolic.execution import Caller, Execution, Gap, Progress, Unmodelled
 from ..symbolic.steps import Step
+from .outcome_log import OutcomeLog
 from .rows import Access, AccessContext
 from .traced_memory import Job, Run
 from .tracer import Tracer, Untraced, fingerprint
@@ -41,13 +42,14 @@ class Trace:
     accesses: dict[int, tuple[Access, Term]] = field(default_factory=dict)  # by their ids
     untraced: list[Untraced] = field(default_factory=list)
     jobs: list[tuple[Job, Term]] = field(default_factory=list)
+    log: OutcomeLog = field(default_factory=OutcomeLog)
     passwords: list[Term] = field(default_factory=list)
     new_ids: dict[Term, str] = field(default_factory=dict)
 
     def add(self, entry: Body, action: Callable[[Tracer], object], condition: Term) -> None:
         """Run a transaction that starts if `condition` holds. `jobs` are then its own."""
         is_system = self.run.is_job and self.run.caller is None
-        tracer = Tracer(self.context, self.run, entry)
+        tracer = Tracer(self.context, self.run, entry, self.log)
         self.jobs = []
         try:
             action(tracer)

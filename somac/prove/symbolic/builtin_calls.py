@@ -272,6 +272,8 @@ class Builtins:
             case "reverse" | "sort" | "sort_by", _:
                 self._run.may_fail(t.boolean(name != "reverse"))
                 return replace(items, elements=None, identified=t.FALSE)
+            case "enumerate", []:
+                return queries.mapped(items, self._numbered, node)
             case "text_search", _:
                 self._run.may_fail(TRUE)
                 matches = self._between(v.of_int(t.ZERO), v.of_int(t.add(size, t.ONE)))
@@ -301,6 +303,11 @@ class Builtins:
                     "count", items, lambda row: self._has_text(row, column, wanted, node), node
                 )
         return None
+
+    def _numbered(self, item: Value) -> Value:
+        index = v.of_int(self._run.fresh("Int"))
+        pair = v.of_map({"index": index, "value": item}, t.number(2))
+        return replace(pair, elements=(index, item))  # which `(i, x)` takes apart
 
     def _distinct_fields(self, rows: Value, name: str, node: n.Node) -> Value | None:
         if tuple(rows.item(t.variable("any")).cases) != (MAP,):

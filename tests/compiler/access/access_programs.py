@@ -38,6 +38,8 @@ SELECTIONS = (
     "for d in docs.values { if d.org == org { ACTION } }",
     "for d in docs.values { if d.org == org { continue }\n ACTION }",
     "let n = 0\n while n < 2 { let d = docs[id + n]\n n += 1\n if d != () { ACTION } }",
+    "let all = all_docs_of(org)\n let seen = docs_of(org)\n for d in all { ACTION }",
+    "for (i, d) in enumerate(docs_of(org)) { ACTION }",
 )
 ACTIONS = (
     "print(d.text)",
@@ -69,6 +71,8 @@ on _seed(author: String, org: Int, open: Bool, code: String?) {
     docs.set(id, { id, org, author, text: "<{id}>", open, code })
     remarks.set(1000000 + id, { org, doc: id, author: "bob" })
 }
+on docs_of(org: Int) -> List<Doc> { docs.values |> filter(x => x.org == org) }
+on all_docs_of(org: Int) -> List<Doc> [bypass_policies] { docs_of(org) }
 on _join(org: Int, user: String, role: Role) { members.set((org, user), role) }
 on _rows() {
     return {

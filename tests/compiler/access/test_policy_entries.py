@@ -34,7 +34,7 @@ def plain(condition, marks="", code=""):
         ("true", "", "user"),
         ("true", "[public]", "anonymous"),
         (OWN, "", "user (own author)"),
-        (f"{OWN} || p.open", "[public]", "anonymous (depending on open), user (own author)"),
+        (f"{OWN} || p.open", "[public]", "anonymous (if open), user (own author)"),
         (f'{OWN} || contains(caller.roles, "staff")', "", "user (own author), user (role staff)"),
         ("p.team == caller.claims.team", "", "user (claim team)"),
         ("users.has(caller.user)", "", "user (through users)"),
@@ -114,6 +114,43 @@ def test_a_tenant_in_a_claim(role, writers, readers, who):
         f"read docs: {readers}",
         f"insert, update, delete docs: {who}",
     ]
+
+
+@pytest.mark.parametrize(
+    ("test", "condition"),
+    [
+        ("!users.has(caller.user)", "unless in users"),
+        ("!users.has(p.author)", "without users"),
+        ('!contains(caller.roles, "guest")', "unless role guest"),
+        ("p.author != caller.user", "unless own author"),
+        ('caller.claims.plan == "pro"', "claim plan is pro"),
+        ("(p.parent ?? 0) > now_ms()", "depending on parent"),
+    ],
+)
+def test_each_test_of_a_policy_is_a_condition_of_its_own(test, condition):
+    (grant,) = table_of(plain(f"p.open && {test}")).grants("", "posts", "read")
+    assert set(grant.conditions) == {"if open", condition}
+
+
+@pytest.mark.parametrize(
+    ("source", "old", "new"),
+    [
+        (teams(), "caller.user)] }", "caller.user)] ?? Member }"),
+        (teams(), "members[(org, caller.user)]", "members[(org + 1, caller.user)]"),
+        (by_claim(ROLE, "true"), "org == org", "org != org"),
+        (by_claim("caller.claims.org == org && orgs[org] == 1", "true"), "&& orgs[org] == 1", ""),
+        (
+            "cell type Role { variants { Admin } } cell type Claims { org: String, role: Role }"
+            + by_claim(ROLE, "true"),
+            "Admin",
+            "Admin, Viewer",
+        ),
+    ],
+    ids=["default role", "another tenant", "negated claim", "dropped test", "new role in a claim"],
+)
+def test_a_wider_declaration_is_wider_access(source, old, new):
+    gains = table_of(source.replace(old, new)).beyond(table_of(source))
+    assert any(entry.operation.startswith("act as ") for entry in gains)
 
 
 @pytest.mark.parametrize(

@@ -154,6 +154,47 @@ def test_an_entry_says_what_it_requires(test, marks, who):
     assert route_lines(route(code, marks=f"{marks}, bypass_policies")) == [f"read docs: {who}"]
 
 
+LINKS = """memory { links: Map<String, Link> [persistent] }
+policy "nobody" for link in links { false }"""
+
+
+@pytest.mark.parametrize(
+    ("test", "condition"),
+    [
+        ("link.doc == id", "for this row"),
+        ("link.expiry > now_ms()", "depending on links.expiry"),
+        ("token == KEY", "depending on KEY"),
+        ("len(d.text) < 9", "depending on text"),
+    ],
+)
+def test_each_check_of_a_shared_link_is_a_condition(test, condition):
+    code = f"""let link = links[token ?? fail(404, "none")] ?? fail(404, "none")
+    let d = doc(id)\n require {test} else 404 "none"\n d"""
+    types = "setting KEY: String\ncell type Link { doc: Int, expiry: Int }"
+    lines = route_lines(types + route(code, LINKS, "public, bypass_policies"))
+    assert lines[0] == f"read docs: anonymous (knows a key of links; {condition})"
+
+
+def test_a_variable_keeps_its_scan_when_the_query_runs_again_under_the_policies():
+    helpers = f"""on own(org: Int) -> List<Doc> {{ {OWN} }}
+    on every_one(org: Int) -> List<Doc> [bypass_policies] {{ own(org) }}"""
+    code = "let rows = every_one(org)\n let visible = own(org)\n return { rows, visible }"
+    assert route_lines(route(code, helpers, "user")) == READS
+
+
+def test_a_filter_can_test_the_membership():
+    assert route_lines(route("docs.values |> filter(d => is_member(d.org, req.user))")) == []
+
+
+@pytest.mark.parametrize(
+    "loop", ["for (i, d) in enumerate(docs.values) {", 'for d in docs.values { board.set(1, "")\n']
+)
+def test_a_loop_under_the_policies_changes_no_other_route(loop):
+    start, work = LATER_WORK["job"]
+    other = f'on s() [PUT "/s", user] {{ {loop} docs.set(d.id, {{ ...d, open: true }}) }} }}'
+    assert route_lines(route(f"doc(id)\n {start}", f"{work}\n{TOUCH}\n{other}", "user")) == []
+
+
 def test_a_webhook_needs_its_signature():
     program = load_program(route("doc(id)", marks="signed(github), bypass_policies"))
     (grant,) = access_table(program, Manifest()).grants("A.r", "docs", "read")

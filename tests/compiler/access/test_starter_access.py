@@ -51,6 +51,11 @@ HARMLESS = {
     "a path and a line": (ACCOUNTS, 'POST "/login",', '\n POST "/sessions",'),
 }
 MISTAKES = {
+    " orgs act as Member user (depending on other data)": (
+        ORGS,
+        "caller.user)]?.role }",
+        "caller.user)]?.role ?? Member }",
+    ),
     "Notes.show_note notes read outsider": (
         MAIN,
         '[GET "/notes/{id}"',
@@ -59,7 +64,7 @@ MISTAKES = {
     " notes delete Member": (MAIN, 'a note" [write]', 'a note" [insert, update]'),
     " notes insert Viewer (own author)": (ORGS, 'Member = "member"', 'Member = "member", Viewer'),
     " invitations delete outsider": (ORGS, "?.role == Admin", "?.role != Member"),
-    " members insert outsider (own email; through invitations)": (
+    " members insert outsider (own email; with invitations; for this row)": (
         ORGS,
         "invitations[(m.org, m.email)]?.role == m.role",
         "invitations.has((m.org, m.email))",
