@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from decimal import Decimal
 
 import psycopg
 import pytest
@@ -12,10 +13,12 @@ import trio
 
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl
+from somart.core.storage.value_codec import encode
 from somart.core.values import Variant
 from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
 from somart.postgres.store.sql_views import view_definitions, views
+from somart.postgres.store.sql_views.ordinary_values import cast_string
 from somart.postgres.store.store import PostgresStore
 from tests.support.postgres import PASSWORD, USER, database_name, url_of
 from tests.support.programs import compile_text
@@ -308,6 +311,55 @@ def test_an_enum_has_the_text_of_responses(start, sql):
     assert sql("select item || ' ' || value from shop_rows, shop_items_log") == [
         ("in_progress in_progress",)
     ]
+
+
+def test_ordinary_values_need_no_plpgsql(start, sql):
+    source = """cell type Status { variants { Open, Paid = "paid" } }
+    cell type Row { total: Decimal, day: Date, at: DateTime?, tags: List<Status>, note: String }
+    cell Shop {
+        memory { rows: Map<Int, Row> [persistent]  names: Map<Int, String> [persistent] }
+        on put(note: String) {
+            let row = { total: decimal("-1.50"), day: date(2028, 1, 31), tags: [Paid, Open], note }
+            rows.set(1, row)
+            rows.set(2, { ...row, at: datetime(1700000000123) })
+            names.set(1, note)
+        }
+    }"""
+    start(("put", 'é "a"\n'), spec=compiled(source, "2028"))
+    query = "select r.json, total, day, at, tags, note, value from shop_rows r, shop_names"
+    expected = sql(query)
+    assert [str(row[1]) for row in expected] == ["-1.50"] * 2
+    for (definition,) in sql("""select pg_get_functiondef(p.oid) from pg_proc p
+        join pg_language l on l.oid = prolang and lanname = 'plpgsql'
+        where pronamespace = 'soma_views'::regnamespace"""):
+        sql(definition.partition("$function$")[0] + "$$ begin raise 'called'; end $$")
+    assert sql(query) == expected
+
+
+def test_plain_sql_reads_each_value_as_the_functions_do(start, sql):
+    start(spec=typed_shop("Decimal"))
+    values = [Decimal("-0.10"), "1e3", "1.", "9" * 140_000, 7, 1e300, math.inf, True, None, "\0"]
+    values += [{"__fields__": ["1"]}, {"__variant__": 1}, Variant("Status", "Open", ("1",)), b"x"]
+    values += [encode(Decimal(1))[1], " [1]", "nan", [Decimal(1), {"__fields__": [Decimal(2)]}]]
+    [(table,)] = sql("select id from soma.tables where name = 'Shop.rows'")
+    for key, value in enumerate([*values, *({"item": value} for value in values)]):
+        kind, text = encode(value)
+        stored = f"'{key}', '{kind}', decode('{text.encode().hex()}', 'hex')"
+        sql(f"insert into soma.rows values ({table}, 1, 0, 0, null, null, {stored})")
+    general = f"""select _key(key), json::text, _decimal(json -> 'item')::text
+        from soma.rows, _json(kind, value, true) json where table_id = {table} order by 1"""
+    assert sql("select key, json::text, item::text from shop_rows order by 1") == sql(general)
+
+
+@pytest.mark.parametrize("name", ["Date", "DateTime"])
+def test_plain_sql_casts_only_the_times_that_exist(start, sql, name):
+    start()
+    general = f"_{name.lower()}(to_jsonb(string))"
+    assert not sql(f"""select string from unnest('{{0000,2027,2028}}'::text[]) y,
+        generate_series(100, 113) m, generate_series(100, 132) d,
+        unnest('{{"",T23:59:59.12345600Z,T24:30:00Z}}'::text[]) clock,
+        concat(y, '-', right(m::text, 2), '-', right(d::text, 2), clock) string
+        where {cast_string("string", SCALARS[name], general)} is distinct from {general}""")
 
 
 def test_a_string_that_is_no_number_or_time_is_null(start, sql):

@@ -18,6 +18,7 @@ from ....core.storage.value_codec import decode
 from ....core.values.json_codec import to_json
 from ....core.values.scalars import SCALARS
 from ..layout.schema import VISIBLE
+from .ordinary_values import cast_string, parsed_value
 from .view_keys import KEY, KEY_FUNCTIONS, SCHEMA, component, is_tuple
 
 if TYPE_CHECKING:
@@ -242,9 +243,7 @@ def _slot_query(table: PostgresTable, declared: TypeName, types: StoredTypes) ->
         for number, part in enumerate(declared.key.args, 1):
             name = f"key_{number}"
             columns[free_name(name, name, columns)] = _key_component(number, part, types)
-    # `offset` keeps the planner from parsing the value once for each column.
-    parsed = f"(select {SCHEMA}._json(kind, value, {row.name != 'String'}) offset 0) parsed(item)"
-    return _select(table, columns, parsed, where)
+    return _select(table, columns, parsed_value(row, types), where)
 
 
 def _key_component(number: int, declared: TypeName, types: StoredTypes) -> str:
@@ -275,7 +274,10 @@ def _typed(item: str, declared: TypeName, types: StoredTypes) -> str | None:
     """Return an expression of the SQL type for a scalar or an enum, and None for other types."""
     string = f"{SCHEMA}._string({item})"
     if scalar := types.scalar(declared):
-        return string if scalar.sql_type == "text" else f"{SCHEMA}._{scalar.name.lower()}({item})"
+        general = f"{SCHEMA}._{scalar.name.lower()}({item})"
+        if scalar.name in _PARSED:
+            return cast_string(f"({item} #>> '{{}}')", scalar, general)
+        return string if scalar.sql_type == "text" else general
     if not types.is_enum(declared.name) or any(part.fields for part in types.parts(declared.name)):
         return None
     cases = "".join(
