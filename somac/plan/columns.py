@@ -122,7 +122,7 @@ class ColumnFinder:
                 return term.at(value)
             case n.Field(target, name) if self._inlinings > 0:
                 is_entry = self.code.types.field_access(term.node) == "entry"
-                return self._written(term.at(target))[0].get(name) if is_entry else None
+                return self.written(term.at(target))[0].get(name) if is_entry else None
         if self._inlinings <= 0:
             return None
         found = self._after_let(term) or self._called(term)
@@ -131,10 +131,10 @@ class ColumnFinder:
 
     def members(self, record: Term) -> dict[str, Term]:
         """Return the fields of a record that is written out in full, or none."""
-        fields, base = self._written(record)
+        fields, base = self.written(record)
         return {} if base else fields
 
-    def _written(self, record: Term) -> tuple[dict[str, Term], Term | None]:
+    def written(self, record: Term) -> tuple[dict[str, Term], Term | None]:
         """Return the fields that a record literal names, and what it spreads before them."""
         inner: Term | None = record
         while inner is not None:
@@ -152,7 +152,7 @@ class ColumnFinder:
         """Return a field of a row, or of what a `map` has made of it."""
         if not isinstance(item, Term):
             return self.field(item, name)
-        fields, base = self._written(item)
+        fields, base = self.written(item)
         return fields.get(name or "") or self.member(base or self.path(item), name)
 
     def _after_let(self, term: Term) -> Term | None:

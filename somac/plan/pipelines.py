@@ -27,6 +27,7 @@ from .conditions import conjuncts, parts_of
 from .data_flow import DataFlow
 from .joins import may_fail
 from .policy_filters import PolicyFilter, policy_filters
+from .rankings import RankingReader
 from .stages import PASSING, TESTS, Call, Demand, Stage, StageBuilder, loop_test, query_call
 
 
@@ -347,10 +348,9 @@ class _Tracer:
         if call is None or id(call.input) not in instance.deferred:
             return self._helper(node)
         given = instance.deferred[id(call.input)]
-        mapped, following = self._mapped_builder(node, given), self._following(node)
+        mapped, following = self._mapped_builder(node, given, call), self._following(node)
         stage = mapped and mapped.after_maps(call, following)
-        stage = stage or self._builder(node, given).of_call(call, following)
-        assert stage is not None  # only a call that proposes has none, and its input is run
+        stage = stage or self._stage_on_rows(node, call, given)
         if call.name == "sort" and all(
             x.stages and "order" in x.stages[-1][1].options for x in given
         ):
@@ -358,8 +358,20 @@ class _Tracer:
         earlier = (x for rows in given for _, x in rows.stages if x.steps[0][0].name == "filter")
         if (stage.joins or stage.substrings) and any(map(_may_fail, earlier)):
             stage = stage._replace(joins=(), substrings=None)
+        if stage.stored and call.name == "agg":
+            reader = RankingReader(self._code, self._body, self._consumer)
+            stage = stage._replace(ranking=reader.read(node, stage.stored))
         instance.stages[id(node)] = call.input, stage
         return self._extended(given, stage)
+
+    def _stage_on_rows(self, node: n.Node, call: Call, given: Pipelines) -> Stage:
+        stage = self._builder(node, given).of_call(call, self._following(node))
+        assert stage is not None  # only a call that proposes has none, and its input is run
+        # The store would fold the rows of a branch without its `map` or its `drop`.
+        if stage.stored and any(rows.steps[head_length(rows.steps) :] for rows in given):
+            ((step,),) = stage.steps
+            return stage._replace(steps=((step._replace(packed=""),),), stored=None)
+        return stage
 
     def _deliver(self, node: n.Node, found: Pipelines) -> None:
         """Pass a query on to its consumer, or run it."""
@@ -395,7 +407,7 @@ class _Tracer:
         row = columns.row if is_uniform and self._body.kind != "guard" else None
         return StageBuilder(columns, row, Term(self._body, node))
 
-    def _mapped_builder(self, node: n.Node, given: Pipelines) -> StageBuilder | None:
+    def _mapped_builder(self, node: n.Node, given: Pipelines, call: Call) -> StageBuilder | None:
         """Return a builder for the results of pure maps, if all alternatives end in the same."""
         source, maps = given[0].source, _maps(given[0])
         if (
@@ -411,30 +423,37 @@ class _Tracer:
                 return None
         columns = ColumnFinder(self._code, source)
         item: Path | Term | None = columns.row
+        # A report runs a map with lookups once for each group of the store.
+        allowed = Effect.READ_SLOT if call.name == "agg" and len(maps) == 1 else Effect.NONE
         for instance, stage in maps:
             body, (key,) = instance.body, stage.args
             if stage.method == "pluck":
                 item = columns.member(item, literal_string(key))
-            elif isinstance(key, n.Lambda) and self._is_pure(body, key):
+            elif isinstance(key, n.Lambda) and self._is_pure(body, key, allowed):
                 item = columns.applied(Term(body, key), item)
             else:
                 return None
         return item and StageBuilder(columns, item, Term(self._body, node))
 
-    def _is_pure(self, body: Body, function: n.Lambda) -> bool:
+    def _is_pure(self, body: Body, function: n.Lambda, allowed: Effect) -> bool:
         captures = self._code.resolution.scopes(body).functions[id(function)].captures
         calls = (self._code.variable(body, x) for x in walk(function) if isinstance(x, n.Call))
         is_stable = all(var.writes == 1 for var in captures) and not any(calls)
-        return is_stable and not self._code.effects_in(body, function)
+        return is_stable and self._code.effects_in(body, function) in allowed
 
     def _following(self, node: n.Node) -> tuple[str, Args]:
+        """Return the name and the arguments of the `_consumer` of a node."""
+        consumer = self._consumer(node)
+        return self._code.builtin(self._body, consumer) if consumer else ("", ())
+
+    def _consumer(self, node: n.Node) -> n.Node | None:
         """Return the builtin whose input `node` is, also through a variable with a single use."""
         parent = self._flow.parent(node)
         var = self._flow.scopes.var(parent) if isinstance(parent, n.Let) else None
         if var is not None and var.writes == var.reads == len(self._flow.uses[var]) == 1:
-            return self._following(*self._flow.uses[var])
-        name, args = self._code.builtin(self._body, parent or node)
-        return (name, args) if args and args[0] is node else ("", ())
+            return self._consumer(*self._flow.uses[var])
+        _, args = self._code.builtin(self._body, parent or node)
+        return parent if args and args[0] is node else None
 
     def _merged(self, nodes: Iterable[n.Node], more: Pipelines = ()) -> Pipelines:
         instance, found = self._instance, more

@@ -140,6 +140,12 @@ class SlotReads:
         hides, (skipped, needed) = self._hides_rows(slot), self._window(query)
         steps = None if is_scan else query.steps
         detail = r.QueryRead(*self._name(slot), part, steps, _is_narrowed(query))
+        for stage, args in query.stages:
+            if stage.ranking and build.is_given(args[-1]):
+                detail = detail._replace(
+                    ranked_by=(stage.ranking.measure, stage.ranking.descending)
+                )
+                needed = build.term(args[-1])
         readable = query.readable(query.condition)
         keys = build.read(r.QUERY, detail, query.condition, readable, hides, needed)
         key = build.add(r.ITEM, None, keys)

@@ -396,6 +396,10 @@ class _Frame:
         build = self._build
         if stage.method == TEXT_SEARCH:
             return self._searched(rows, stage, args)
+        if stage.stored and stage.stored.regroups:
+            raise Unplannable(f"the report in line {stage.node.span.line} looks up its groups")
+        if stage.ranking:
+            args = (*args, self.value(stage.ranking.size))
         if stage.method == "join" and isinstance(stage.condition, Comparison):
             field = partial(build.field, name=literal_string(stage.args[1]) or "")
             values = build.operand(self._trace.collections.mapped(args[0], field))

@@ -31,6 +31,7 @@ from .conditions import OPERATORS, Condition, ConditionReader, junction, parts_o
 from .expressions import sort_columns, value_path
 from .folds import EXACT_SUMS, FoldReader, StoredFold
 from .joins import Join, joins_of
+from .rankings import GroupRanking
 from .substring_tests import required_substrings
 
 Steps = tuple[Step, ...]
@@ -155,7 +156,8 @@ class Stage(NamedTuple):
 
     `steps` has an alternative for each direction that is known only at run time. Nothing can
     follow a stage that `ends` its query. `choices` has the columns of each field that a sort key
-    may name. A stage may run `before_maps` that precede it, or be `stored` as a fold.
+    may name. A stage may run `before_maps` that precede it, or be `stored` as a fold, of
+    whose groups the program may use only a `ranking`.
     A filter may have `joins`, and a second condition with the `substrings` that it requires.
     The operand in the condition of a "join" is its other List, and in that of a search its query.
     """
@@ -172,6 +174,7 @@ class Stage(NamedTuple):
     choices: Mapping[str, q.Columns] = {}
     before_maps: bool = False
     stored: StoredFold | None = None
+    ranking: GroupRanking | None = None
     joins: tuple[Join, ...] = ()
     substrings: Condition = None
 

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from somart.core.model import query as q
+from somart.core.model.query import IN
 from somart.core.model.query_joins import PARTNER_STEPS
-from somart.core.model.query_plan import Index, Plan, Route, intersected_column
+from somart.core.model.query_plan import Fold, Index, Plan, Route, intersected_column
 
 from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings
@@ -108,7 +109,7 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
     yield _selection(case, plan)
     if plan.routes[0].races:
         yield f"unless there are fewer rows{selection_text(case, plan.routes[1].accesses)}"
-    yield from _narrowing(case, plan)
+    yield from _narrowing(case, plan) if plan.fold is None else _groups(case, plan.fold)
     for index in plan.indexes:
         is_reversed = plan.routes[0].backwards and index in plan.routes[0].indexes
         direction = ", backwards" if is_reversed else ""
@@ -118,6 +119,19 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
     properties = costs_of(program).properties(case.source.slot[1])
     if plan.indexes and "encrypted" in properties and "ephemeral" not in properties:
         yield _ENCRYPTED
+
+
+def _groups(case: Case, fold: Fold) -> Iterator[str]:
+    """Describe what becomes of the totals of a fold."""
+    _, stage = case.pipeline.stages[-1]
+    if stage.stored and stage.stored.regroups:
+        yield "and looks up other rows once for each group of that index"
+    is_union = len(case.clauses) > 1 or any(part.op == IN for part in case.clauses[0])
+    if (ranking := stage.ranking) and not (fold.tested or is_union):
+        extreme = "largest" if ranking.descending else "smallest"
+        size = text_of(ranking.size)
+        groups = "group" if size == "1" else f"{size} groups"
+        yield f"which returns the {groups} with the {extreme} {ranking.field}"
 
 
 def _narrowing(case: Case, plan: Plan) -> Iterator[str]:

@@ -19,7 +19,9 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import TEXT_SEARCH
 from ...plan.columns import Term, inlined_terms
 from ...plan.fixed_plans import FixedPlan, fixed_plan
+from ...plan.folds import StoredFold
 from ...plan.pipelines import Instance, Run, pipelines_of
+from ...plan.rankings import GroupRanking
 from ...plan.stages import Stage
 from ...resolve.code.call_syntax import literal_string
 from ...typecheck.model import ANY, Type
@@ -265,11 +267,23 @@ class QueryLowering:
         if stage.before_maps:
             text += ".before_maps()"
         if stage.stored:
-            packed = PyExpr(self._plans.column(stage.stored.packed))
-            fields = stage.stored._asdict() | {"packed": packed}
-            listed = ", ".join(f"{name}={literal(value)}" for name, value in fields.items())
-            text += f".in_store(std.StoredFold({listed}))"
+            text += self._in_store(stage.stored, stage.ranking)
         return text
+
+    def _in_store(self, stored: StoredFold, ranking: GroupRanking | None) -> str:
+        fields = stored._asdict() | {"packed": PyExpr(self._plans.column(stored.packed))}
+        fields["lookups"] = tuple(
+            (field, PyExpr(self._lowering.slot_path(*slot)))
+            for field, slot in stored.lookups
+            if self._lowering.routines.shares(*slot)
+        )
+        given = [name for name in fields if fields[name] != stored._field_defaults.get(name)]
+        listed = ", ".join(f"{name}={literal(fields[name])}" for name in given)
+        args = [f"std.StoredFold({listed})"]
+        if ranking is not None:
+            args.append(f"first={self._lowering.expr(ranking.size).text}")
+            args += [f"by_measure={ranking.measure}", f"descending={ranking.descending}"]
+        return f".in_store({', '.join(args)})"
 
     def _keywords(self, options: Mapping[str, object]) -> Iterator[str]:
         for name, value in options.items():

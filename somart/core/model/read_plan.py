@@ -53,6 +53,7 @@ class QueryRead(NamedTuple):
     """The `steps` of a query over a `part` of a slot, which are None for a plain scan.
 
     If it `is_narrowed`, it skips many rows of its ranges when it reads them step by step.
+    If it is `ranked_by` a measure and a direction, the items that it needs are groups of a fold.
     """
 
     cell: str
@@ -60,6 +61,7 @@ class QueryRead(NamedTuple):
     part: str
     steps: tuple[Step, ...] | None
     is_narrowed: bool = False
+    ranked_by: tuple[int | None, bool] | None = None
 
 
 class Term(NamedTuple):

@@ -6,17 +6,16 @@ import math
 from collections.abc import Callable, Hashable, Sequence
 from decimal import Decimal
 from functools import reduce
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..errors import invalid_value, type_error
 from ..model.row_fields import Extreme, fields_of, filled_cells, total
 from ..ops import add, div, mul
-from ..txn.slots.prepared_queries import GroupTotal
 from ..txn.transaction import drive
 from ..values.argument_checks import field_argument, is_function, list_argument
 from ..values.number_coercion import number_or_none
 from ..values.string_format import excerpt, text
-from ..values.value_types import Value, Variant
+from ..values.value_types import Value
 from .sorting import Order, applied
 
 Numbered = list[tuple[int, Value]]
@@ -99,9 +98,9 @@ class Aggregate:
         if self._function == "median":
             return _median(self._numbers)
         if self._scaled_total is not None:
-            return _mean(self._name, self._scaled_total, self._count * _SCALE)
+            return mean(self._name, self._scaled_total, self._count * _SCALE)
         if self._function == "avg":
-            return _mean(self._name, self._total, self._count)
+            return mean(self._name, self._total, self._count)
         if self._field in self._order.fields:
             return self._typed_extreme
         value, row = self._extreme.result()
@@ -120,20 +119,26 @@ class Aggregate:
             )
 
 
-def _mean(name: str, total: Value, count: float) -> Value:
-    mean = div(total, count) if count else None
-    is_whole = name == "avg_by" and type(mean) is float and mean.is_integer()
-    return int(mean or 0) if is_whole else mean
+def mean(name: str, total: Value, count: float) -> Value:
+    """Return the mean of `count` values as the builtin `name` gives it."""
+    quotient = div(total, count) if count else None
+    is_whole = name == "avg_by" and type(quotient) is float and quotient.is_integer()
+    return int(quotient or 0) if is_whole else quotient
 
 
 def _median(numbers: list[Any]) -> Value:
     """Return the mean of the middle number or the two middle ones, as `avg` would."""
     middle = sorted(numbers)[(len(numbers) - 1) // 2 : len(numbers) // 2 + 1]
-    return _mean("agg", reduce(add, middle, 0), len(middle))
+    return mean("agg", reduce(add, middle, 0), len(middle))
 
 
 def _identity(key: Value) -> Hashable:
     return key if key is None or type(key) in (str, int, Decimal) else text(key)
+
+
+def group_identity(key: dict[str, Value]) -> Hashable:
+    """Return what is equal for the keys of the same group."""
+    return frozenset(zip(key, map(_identity, key.values()), strict=True))
 
 
 class Grouping:
@@ -158,13 +163,18 @@ class Grouping:
             return [{key: fields_of(row).get(key)} for row in rows]
         return [{key: text(fields_of(row).get(key, "unknown"))} for row in rows]
 
-    async def feed(self, rows: list[Value], seen: int) -> None:
-        """Add the rows that follow the first `seen` ones."""
-        keys, pages = await self._key_fields(self._keys[0], rows), dict[Hashable, Numbered]()
+    async def keys_of(self, rows: list[Value]) -> list[dict[str, Value]]:
+        """Return the fields that identify the group of each row."""
+        keys = await self._key_fields(self._keys[0], rows)
         for further in self._keys[1:]:
             keys = [a | b for a, b in zip(keys, await self._key_fields(further, rows), strict=True)]
-        for key, row in zip(keys, enumerate(rows, seen + 1), strict=True):
-            identity: Hashable = frozenset(zip(key, map(_identity, key.values()), strict=True))
+        return keys
+
+    async def feed(self, rows: list[Value], seen: int) -> None:
+        """Add the rows that follow the first `seen` ones."""
+        pages: dict[Hashable, Numbered] = {}
+        for key, row in zip(await self.keys_of(rows), enumerate(rows, seen + 1), strict=True):
+            identity = group_identity(key)
             if identity not in self._groups:
                 made = [Aggregate("agg", f, column, self._order) for column, f in self._measures]
                 self._groups[identity] = key, made
@@ -216,34 +226,3 @@ def aggregated(
 ) -> Value:
     """Evaluate `aggregated_async` with lambdas that do not wait."""
     return drive(aggregated_async(name, rows, *args, order=order, key_count=key_count), name)
-
-
-class StoredFold(NamedTuple):
-    """How the totals of a `packed` column become the result of the builtin `name`.
-
-    Each of the `keys` is a field with its enum, if any, and each of the `measures` a field with its
-    function. If the order of groups matters, one more total is the key of their first row.
-    """
-
-    name: str
-    packed: str
-    keys: tuple[tuple[str, str], ...]
-    measures: tuple[tuple[str, str], ...]
-    is_ordered: bool
-
-    def result(self, totals: list[GroupTotal]) -> Value:
-        if self.name != "agg":
-            return self._row(totals[0] if totals else GroupTotal([], [0, 0], 0))[""]
-        if self.is_ordered:
-            totals.sort(key=lambda group: group.measures[-1])
-        return list(map(self._row, totals))
-
-    def _row(self, group: GroupTotal) -> dict[str, Value]:
-        row: dict[str, Value] = {}
-        for (name, enum), key in zip(self.keys, group.keys, strict=True):
-            row[name] = Variant(enum, key) if enum and key is not None else key
-        row["count"], values = group.size, iter(group.measures)
-        for name, function in self.measures:
-            value = group.size if function == "count" else next(values)
-            row[name] = _mean(self.name, value, next(values)) if function == "avg" else value
-        return row

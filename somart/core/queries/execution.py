@@ -141,7 +141,8 @@ class Execution:
                 return await self._from_groups(fold)
         if query.has_totals and self._may_use_entries and (stored := self._final().stored):
             with suppress(IndexUnusable):
-                return stored.result(await fetched(query.totals, self._operands))
+                packing, totals = await fetched(query.totals, self._operands, stored.ranking)
+                return await stored.result(packing, totals, self._group_keys)
         if self._race and query.template and self._plan.goal == "count" and self._may_use_entries:
             with suppress(IndexUnusable):
                 if (count := await self._race.count(query, self._operands)) is not None:
@@ -370,6 +371,13 @@ class Execution:
 
     # --- groups -----------------------------------------------------------------------------------
 
+    async def _group_keys(self, rows: Items) -> list[dict[str, Value]]:
+        """Return the keys that the query's `agg` gives to some rows, after its maps."""
+        grouping = self._final().grouping
+        assert grouping is not None
+        items = await through(Stream(rows), self._tail)
+        return await grouping.keys_of(await items.rest())
+
     async def _from_groups(self, fold: Fold) -> Value:
         """Evaluate `distinct` or a count per value from an index's keys."""
         column = self._plan.grouped
@@ -397,6 +405,8 @@ class Execution:
         """Return the groups in the order of their first rows."""
         plan = self._plan
         groups = await fetched(self._query.groups, self._operands, counted)
+        if (stored := self._final().stored) and stored.ranking:
+            groups = stored.ranking.leaders(groups, [group.size for group in groups])
         if plan.group_starts is not None:
             values = [group.values[0] for group in groups]
             if plan.grouped.endswith(":Variant"):

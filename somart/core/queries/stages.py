@@ -10,10 +10,11 @@ from typing import NamedTuple
 
 from ..model.query import Condition, Step
 from ..values.value_types import Lambda, Value
-from .aggregates import Grouping, StoredFold
+from .aggregates import Grouping
 from .joins import Join
 from .search_keys import SearchKeys
 from .sorting import Sorter, SortKey
+from .stored_folds import StoredFold
 from .streams import Filtered, Items, Mapped, Stream, Window
 
 

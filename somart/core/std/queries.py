@@ -24,7 +24,7 @@ from ..model.query import (
     with_step,
 )
 from ..ops import index, truthy
-from ..queries.aggregates import Aggregate, Grouping, StoredFold
+from ..queries.aggregates import Aggregate, Grouping
 from ..queries.conditions import UNUSABLE
 from ..queries.execution import Fold, execution_of
 from ..queries.files import waiting_for_files
@@ -43,8 +43,10 @@ from ..queries.stages import (
     WholeStage,
     through,
 )
+from ..queries.stored_folds import StoredFold
 from ..queries.streams import Items, Pause, Stream, without_waiting
 from ..queries.text_search import search_stages
+from ..storage.index_folds import ranking_of
 from ..txn.slots.file_store import has_files
 from ..txn.slots.slot import Slot
 from ..txn.transaction import drive
@@ -404,8 +406,16 @@ class LazyQuery:
         step = Step("tally" if column else "fold", (column,), any_order=any_order)
         return self._then(FinalStage(step, make()), fold=partial(_aggregated, make))
 
-    def in_store(self, stored: StoredFold) -> LazyQuery:
-        """Let the store evaluate the last stage."""
+    def in_store(
+        self,
+        stored: StoredFold,
+        first: Value = None,
+        by_measure: int | None = None,
+        descending: bool = False,
+    ) -> LazyQuery:
+        """Let the store evaluate the last stage, of which only the `first` groups may be used."""
+        if (ranking := ranking_of(by_measure, descending, first)) is not None:
+            stored = stored._replace(ranking=ranking)
         last = self._stages[-1]
         assert isinstance(last, FinalStage)
         last = last._replace(step=last.step._replace(packed=stored.packed), stored=stored)

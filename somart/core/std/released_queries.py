@@ -14,11 +14,11 @@ from typing import Any, NamedTuple, NoReturn
 
 from ..model.query import Comparison, Condition, Junction, Split
 from ..model.released_plans import released_shape
-from ..queries.aggregates import StoredFold
 from ..queries.joins import Join
 from ..queries.planned_reads import DirectQuery
 from ..queries.policies import Exact, PolicyCondition, PolicyFilter, Reading
 from ..queries.sorting import Order
+from ..queries.stored_folds import StoredFold
 from ..txn.slots.slot import Slot
 from ..values.value_types import Value
 from .queries import LazyQuery, SortBy, as_query, slot_query

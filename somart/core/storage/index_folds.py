@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from functools import reduce
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import unquote
 
 from ..model.row_expression import GROUP_KEY
@@ -30,6 +30,35 @@ _NUMBERS: dict[str, Any] = {"Int": int, "Decimal": Decimal, "Float": float}
 
 Total = tuple[bytes, int]
 """An entry, and the number of rows that it stands for."""
+
+
+T = TypeVar("T")
+
+ALL_GROUPS = 2**31 - 1
+"""The size of a ranking that skips no group."""
+
+
+class Ranking(NamedTuple):
+    """The first `size` groups and those that tie with the last of them.
+
+    They are ordered by the sum at the position `measure`, or else by their numbers of rows. Only
+    complete totals can be ranked: a group may be small in each shard, and yet the largest.
+    """
+
+    measure: int | None
+    descending: bool
+    size: int
+
+    def leaders(self, groups: list[T], scores: Sequence[Value]) -> list[T]:
+        """Return those of the groups that it selects, in their given order."""
+        leading = set(sorted(scores, reverse=self.descending)[: self.size])
+        return [group for group, score in zip(groups, scores, strict=True) if score in leading]
+
+
+def ranking_of(measure: int | None, descending: bool, size: Value) -> Ranking | None:
+    """Return the ranking for the argument of a `take`, unless that may need all groups."""
+    is_limit = type(size) is int and 0 < size < ALL_GROUPS
+    return Ranking(measure, descending, size) if is_limit else None
 
 
 class Cell(NamedTuple):
@@ -115,19 +144,46 @@ class Packing:
         texts = list(map(Cell.encode, self._cells, values))
         return "|".join(["", ",".join(texts[: self.key_count]), *texts[self.key_count :], ""])
 
-    def unpack(self, total: bytes) -> tuple[list[Value], list[Value]]:
-        """Return the keys and the measures in a result of `fold`."""
-        _, keys, *texts, _ = total.split(b"|")
-        listed = keys.decode("utf-8", "surrogatepass").split(",") if keys else []
-        return list(map(_key_value, listed)), list(map(Cell.decode, self.measures, texts))
+    def keys(self, total: bytes) -> list[Value]:
+        """Return the keys in a result of `fold`."""
+        keys = total.split(b"|", 2)[1].decode("utf-8", "surrogatepass")
+        return list(map(_key_value, keys.split(","))) if keys else []
+
+    def values(self, total: bytes) -> list[Value]:
+        """Return the measures in a result of `fold`."""
+        return list(map(Cell.decode, self.measures, total.split(b"|")[2:]))
+
+    def measure(self, totals: Iterable[Total], position: int) -> list[Value]:
+        """Return one measure of each result of `fold`."""
+        decode = self.measures[position].decode
+        return [decode(total.split(b"|")[2:-1][position]) for total, _ in totals]
+
+    def leaders(self, totals: list[Total], ranking: Ranking | None) -> list[Total]:
+        """Return the totals that a ranking selects."""
+        if ranking is None:
+            return totals
+        if ranking.measure is None:
+            return ranking.leaders(totals, [size for _, size in totals])
+        return ranking.leaders(totals, self.measure(totals, ranking.measure))
 
     def fold(self, entries: Sequence[bytes]) -> list[Total]:
         """Return a total for each group of entries, which must have no markers."""
-        width, totals = self._width, []
-        for keys, parts in sorted(self._grouped(entries).items()):
-            cells = (one.combine(parts[at::width]) for at, one in enumerate(self.measures, 2))
-            totals.append((b"|".join([b"0", keys, *cells, b"\0\xfe"]), len(parts) // width))
-        return totals
+        groups = sorted(self._grouped(entries).items())
+        return [(self._total(parts), len(parts) // self._width) for _, parts in groups]
+
+    def _total(self, parts: list[bytes]) -> bytes:
+        """Return the total of some entries, with the keys of the first, from all their parts."""
+        width = self._width
+        if len(parts) == width:
+            cells = parts[2:-1]
+        else:
+            cells = [cell.combine(parts[at::width]) for at, cell in enumerate(self.measures, 2)]
+        return b"|".join([b"0", parts[1], *cells, b"\0\xfe"])
+
+    def combined(self, totals: Sequence[Total]) -> Total:
+        """Add up results of `fold`, whatever their keys."""
+        entries, sizes = zip(*totals, strict=True)
+        return self._total(b"|".join(entries).split(b"|")), sum(sizes)
 
     def _grouped(self, entries: Sequence[bytes]) -> dict[bytes, list[bytes]]:
         """Return the parts of each group's entries, in one flat list."""
@@ -146,11 +202,13 @@ class Packing:
 
     def merge(self, totals: Iterable[Total]) -> list[Total]:
         """Fold totals, or single entries, of disjoint sets of rows."""
-        entries, sizes = [], defaultdict[bytes, int](int)
+        groups: defaultdict[bytes, list[bytes]] = defaultdict(list)
+        sizes: defaultdict[bytes, int] = defaultdict(int)
         for entry, size in totals:
-            entries.append(entry)
-            sizes[self._split(entry)[1]] += size
-        return [(entry, sizes[self._split(entry)[1]]) for entry, _ in self.fold(entries)]
+            parts = self._split(entry)
+            groups[parts[1]] += parts
+            sizes[parts[1]] += size
+        return [(self._total(groups[keys]), sizes[keys]) for keys in sorted(groups)]
 
     def without_keys(self, total: bytes, count: int) -> bytes:
         """Return a total without its first keys, to be merged with those that differ in them."""

@@ -12,6 +12,7 @@ from ..base import limits
 from ..values import Value
 from ..values.string_order import ends_in_microseconds
 from .index_encoders import prefix_encoder
+from .index_folds import Ranking
 from .index_keys import (
     ANY_VALUE,
     BYTES,
@@ -75,6 +76,7 @@ class IndexRange(NamedTuple):
     * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
     * `intersection`, `substrings`: let a store skip some of the `rows` or `keys`.
     * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
+    * `ranking`: restricts a `fold` to its first groups.
     """
 
     index: Index  # type: ignore[assignment]
@@ -88,6 +90,7 @@ class IndexRange(NamedTuple):
     intersection: Intersection | None = None
     substrings: Substrings = ()
     among: frozenset[str] | None = None
+    ranking: Ranking | None = None
     form: Form = "rows"
     limit: int | None = None
     backwards: bool = False
@@ -98,7 +101,7 @@ class IndexRange(NamedTuple):
 
     def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
         """Return a request for this range."""
-        return _range_of((*self[:11], form, limit and min(limit, 1 << 62), backwards))
+        return _range_of((*self[:12], form, limit and min(limit, 1 << 62), backwards))
 
     @property
     def intersects_links(self) -> bool:
@@ -134,10 +137,9 @@ class IndexRange(NamedTuple):
             return IndexPage([(b"", sum(number for _, number in matches))], flags)
         if self.form == "key_set":
             return IndexPage([(b"", frozenset().union(*(keys for _, keys in matches)))], flags)
-        if self.form == "fold" and self.index.packing:
-            return IndexPage(
-                [] if flags else self.index.packing.merge(matches)[: self.limit], flags
-            )
+        if self.form == "fold" and (packing := self.index.packing):
+            totals = [] if flags else packing.leaders(packing.merge(matches), self.ranking)
+            return IndexPage(totals[: self.limit], flags)
         found = sorted(matches, key=itemgetter(0), reverse=self.backwards)
         if not self.lists_entries:
             groups = (list(one) for _, one in groupby(found, lambda match: index_key_of(match[0])))

@@ -307,7 +307,9 @@ class ShardedReader:
             part: PostgresReader, own: PostgresTable
         ) -> tuple[PageRead | CachedRead, IndexPage]:
             name = next(name for name, one in table.parts.items() if one is own)
-            return part.index_read(own, wanted._replace(machine=machine and machine.parts[name]))
+            states = machine and machine.parts[name]
+            ranking = wanted.ranking if len(names) == 1 else None  # a group may span shards
+            return part.index_read(own, wanted._replace(machine=states, ranking=ranking))
 
         reads, pages = zip(*self._each(table, names, read), strict=True)
         matches, flags = zip(*pages, strict=True)

@@ -56,6 +56,8 @@ docs.values |> count(d => contains(d.tag, "1"))
 [docs.values |> count(d => d.team == "red"), docs.values |> count(d => d.team == "blue")]
 docs.values |> filter(d => d.team == "blue") |> agg("tag", "size:sum")
 [own.values |> agg("tag", "size:sum"), own.values |> agg("team", "count")]
+own.values |> agg("tag", "size:sum") |> sort_by("size_sum", "desc") |> take(1)
+own.values |> agg(d => docs[d.size]?.tag, "id:sum")
 docs.values |> filter(d => idiv(9, d.size) > 0) |> len()
 docs.values |> filter(d => get_status(d.id) == "sent")
 docs.values |> count(d => get_status(d.id) == "draft")

@@ -40,6 +40,8 @@ agg("level", "live", "due:sum", "id:count"); agg("level", "b:sum") |> sort_by("l
 agg(r => r.id % 4, "price:avg"); agg(r => { zip: r.place.zip, big: r.b > 2 }, "a", "count")
 agg(r => match r.level { Low -> "low"  _ -> r.name }, "b:min"); group_by(r => r.a + x)
 sum_by(r => r.lines |> filter(l => l.level != Low) |> map(l => l.count * r.a) |> sum())
+agg("a", "price:sum") |> sort_by("price_sum", "desc") |> take(x)
+agg(r => marks.get((1, r.a)), r => { big: r.b > 2 }, "level", "price:max", "due:avg")
 agg(r => marks.has((1, r.id)), "b:sum"); sum_by(r => if r.live { r.b } else { -1 })
 map(r => { n: r.a + 1, p: r.price }) |> filter(m => m.n > x) |> agg("n", "p:sum")
 map(r => { id: r.id, p: r.price }) |> sort_by("p", "desc") |> take(3)

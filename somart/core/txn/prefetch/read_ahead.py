@@ -14,10 +14,12 @@ from typing import Any, TypeVar, cast
 
 from ...base import limits
 from ...context.call_context import CAUSE, CallContext
+from ...errors import SomaError
+from ...storage.fetching import combined
 from ...storage.interface import RowKey, TableHandle
 from ...storage.rows import HeaderKey, Key, distinct_rows
 from ...values import Value, text
-from ..transaction import CURRENT, Transaction
+from ..transaction import CURRENT, Transaction, fetch
 from .rehearsal import LoopRehearsal
 
 T = TypeVar("T")
@@ -104,6 +106,20 @@ def expect(method: KeyMethod, *args: Value) -> None:
     transaction = CURRENT.get(None)
     if transaction is not None and transaction.may_batch:
         transaction.expect(partial(rows_of, method, (args,)))
+
+
+async def fetch_rows(lookups: Sequence[tuple[Any, Value]]) -> None:
+    """Fetch rows, each by its shared slot and its key, so that looking them up need not wait."""
+    transaction = CURRENT.get()
+    if not (lookups and transaction.may_batch) or transaction.in_batch:
+        return
+    transaction.expect(partial(rows_of, KeyCollector.row, lookups))
+    if missing := transaction.take_expected():
+        try:
+            await fetch(combined(missing))
+        except SomaError:
+            if transaction.is_lost:  # any other failure may concern a row that is never used
+                raise
 
 
 def items(

@@ -8,12 +8,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import cached_property, partial
 from operator import attrgetter
-from typing import NamedTuple, Protocol, cast
+from typing import Protocol, cast
 
 from ...model import query as q
 from ...model.query_plan import Plan, Route
 from ...storage.cursor import Cursor, Group, Row, count, groups
 from ...storage.fetching import gather
+from ...storage.index_folds import Packing, Ranking, Total
 from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.interface import ALL, TableHandle
 from ...storage.rows import Item
@@ -39,14 +40,6 @@ class Queried(Protocol):
     def translated(self, rows: Sequence[Item], table: TableHandle) -> Sequence[Item]: ...
 
     def key_bounds(self, comparisons: Iterable[q.Comparison[Value]]) -> tuple[KeyBounds, bool]: ...
-
-
-class GroupTotal(NamedTuple):
-    """The result of a fold for one group of `size` rows."""
-
-    keys: list[Value]
-    measures: list[Value]
-    size: int
 
 
 class PreparedRoute:
@@ -207,8 +200,10 @@ class PreparedQuery:
         accesses = (self.plan.fold.access,) * len(self.template)
         return self._selectors.of_route(Route(accesses, None), self.template)
 
-    def totals(self, operands: Operands) -> list[GroupTotal]:
-        """Return the groups of the plan's fold, in no useful order."""
+    def totals(
+        self, operands: Operands, ranking: Ranking | None
+    ) -> tuple[Packing | None, list[Total]]:
+        """Return the layout of the plan's fold and its groups, in no useful order."""
         fold = self.plan.fold
         assert fold is not None
         clause, *others = (q.bound(clause, operands) for clause in self.template)
@@ -219,19 +214,23 @@ class PreparedQuery:
         tested = [clause[at] for at in fold.tested]
         if not all(one.exact for one in ranges) or not all(map(_has_plain_operand, tested)):
             raise IndexUnusable
+        are_partial = bool(tested) or len(ranges) > 1
+        if ranking and not are_partial:
+            ranges = [wanted._replace(ranking=ranking) for wanted in ranges]
         pages = gather([partial(CURRENT.get().read_index, self.table, x) for x in ranges])
         if any(page.flags for page in pages):
             raise IndexUnusable
         if not ranges or (packing := ranges[0].index.packing) is None:
-            return []
+            return None, []
         totals = [match for page in pages for match in page.matches]
-        if tested or pages[1:]:
+        if are_partial:
             totals = packing.merge(
                 (packing.without_keys(total, len(tested)), size)
                 for total, size in totals
-                if all(map(_passes, packing.unpack(total)[0], tested))
+                if all(map(_passes, packing.keys(total), tested))
             )
-        return [GroupTotal(*packing.unpack(total), size) for total, size in totals]
+            totals = packing.leaders(totals, ranking)
+        return packing, totals
 
 
 def _has_plain_operand(comparison: q.Comparison[Value]) -> bool:

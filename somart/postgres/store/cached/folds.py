@@ -6,10 +6,26 @@ contains only numbers and hexadecimal digits besides its own words.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+from ....core.storage.index_folds import ALL_GROUPS
 from ....core.storage.index_ranges import IndexRange
 from ....core.storage.indexes import FIRST, MARKER, Index
 from ..layout.index_schema import NO_VALUE
 from ..layout.table import PostgresTable
+
+
+class RankingSql(NamedTuple):
+    """A `Ranking` whose size is an SQL expression."""
+
+    measure: int | None
+    descending: bool
+    size: str
+
+    def clauses(self) -> str:
+        score = "size" if self.measure is None else f"coalesce(measure_{self.measure}, 0)"
+        direction = "desc" if self.descending else "asc"
+        return f"order by {score} {direction} fetch first ({self.size}) rows with ties"
 
 
 def fold_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:
@@ -18,9 +34,22 @@ def fold_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: 
     Reading `empty_range` first gives the index's markers and pending rows.
     """
     ends = _bytes(wanted.low), _bytes(wanted.high), _bytes(prefix_of(wanted))
-    totals = totals_query(table, wanted.index, wanted.fixed, ends, str(now))
+    totals = totals_query(
+        table, wanted.index, wanted.fixed, ends, str(now), _ranking(table, wanted)
+    )
     return f"""select * from soma.query('{empty_range}', true) union all (
         select total, size, {NO_VALUE} from ({totals}) totals order by 1)"""
+
+
+def _ranking(table: PostgresTable, wanted: IndexRange) -> RankingSql | None:
+    """The node adds the pending rows to the totals, so it needs all groups if there are any."""
+    if wanted.ranking is None:
+        return None
+    measure, descending, size = wanted.ranking
+    index_id = table.index_id(wanted.index.text)
+    pending = _first_entry(_bytes(index_id), _bytes(index_id + MARKER))
+    limit = f"case when ({pending}) is null then {size} else {ALL_GROUPS} end"
+    return RankingSql(measure, descending, limit)
 
 
 def prefix_of(wanted: IndexRange) -> bytes:
@@ -29,7 +58,12 @@ def prefix_of(wanted: IndexRange) -> bytes:
 
 
 def totals_query(
-    table: PostgresTable, index: Index, fixed: int, ends: tuple[str, str, str], now: str
+    table: PostgresTable,
+    index: Index,
+    fixed: int,
+    ends: tuple[str, str, str],
+    now: str,
+    ranking: RankingSql | None,
 ) -> str:
     """Return each group's `total` and `size`. `ends` are SQL for a range's bounds and prefix."""
     index_id = table.index_id(index.text)
@@ -41,8 +75,13 @@ def totals_query(
     grouping = _group_by_group if fixed == len(index.columns) - 1 else _hashed
     groups = grouping(IndexRange(index, fixed=fixed), f"length({prefix}) + 1", low, high, is_live)
     marker = _first_entry(_bytes(index_id + MARKER), _bytes(index_id + FIRST))
-    return rf"""select total || '\x00fe'::bytea as total, size
-        from ({groups} offset 0) g(total, size) where size > 0 and ({marker}) is null"""
+    assert index.packing is not None
+    cells = "".join(f", measure_{at}, '|'" for at in range(len(index.packing.measures)))
+    return rf"""select decode(concat(keys{cells}), 'escape') || '\x00fe'::bytea as total, size
+        from (
+            select * from ({groups} offset 0) groups where size > 0 and ({marker}) is null
+            {ranking.clauses() if ranking else ""}
+        ) selected"""
 
 
 def _group_by_group(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -> str:
@@ -53,10 +92,10 @@ def _group_by_group(wanted: IndexRange, start: str, low: str, high: str, is_live
             select substr(entry, 1, n), n, substr(entry, 1, n - 1) || '}}'::bytea
             from heads, lateral ({_first_entry("beyond", high)}) e,
             lateral (select {start} + 1 + position('|' in substr(entry, {start} + 2))) w(n)
-        ) select substr(head, {start}) || totals, size from heads, lateral (
-            select decode(concat(''{_totals(wanted, cells, 1)}), 'escape'), count(*)
+        ) select encode(substr(head, {start}), 'escape') as keys, totals.* from heads, lateral (
+            select {_totals(wanted, cells, 1)}
             from soma.entries where entry >= head and entry < beyond and {is_live}
-        ) t(totals, size)"""
+        ) totals"""
 
 
 def _hashed(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -> str:
@@ -64,24 +103,24 @@ def _hashed(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -
     for _ in wanted.index.columns[wanted.fixed : -1]:
         rest = f"substr({rest}, position({_bytes(bytes(1))} in {rest}) + 1)"
     keys = "split_part(cells, '|', 2)"
-    return f"""select decode(concat('0|', {keys}, '|'{_totals(wanted, "cells", 3)}), 'escape'),
-        count(*) from (
+    return f"""select '0|' || {keys} || '|' as keys, {_totals(wanted, "cells", 3)} from (
             select {_as_text(rest)} from soma.entries
             where entry >= {low} and entry < {high} and {is_live} offset 0
         ) packed(cells) group by {keys}"""
 
 
 def _totals(wanted: IndexRange, cells: str, first: int) -> str:
-    """Return the arguments of `concat` for the measures, which start at part `first` of `cells`."""
+    """Return a group's `size` and its measures, which start at part `first` of `cells`."""
     assert wanted.index.packing is not None
-    arguments = ""
-    for position, cell in enumerate(wanted.index.packing.measures, first):
+    columns = ["count(*) as size"]
+    for position, cell in enumerate(wanted.index.packing.measures):
         function = cell.function if cell.function in ("min", "max") else "sum"
         cast = "::numeric" if cell.is_numeric else ""
         if cell.type == "Int":
             cast = "::bigint"
-        arguments += f", {function}(nullif(split_part({cells}, '|', {position}), ''){cast}), '|'"
-    return arguments
+        value = f"nullif(split_part({cells}, '|', {first + position}), ''){cast}"
+        columns.append(f"{function}({value}) as measure_{position}")
+    return ", ".join(columns)
 
 
 def _first_entry(low: str, high: str) -> str:

@@ -11,6 +11,7 @@ from hashlib import sha256
 from typing import Any, NamedTuple, Self, cast
 
 from ....core.base import limits
+from ....core.storage.index_folds import Ranking
 from ....core.storage.index_ranges import Form, IndexPage, IndexRange, Match
 from ....core.storage.indexes import FIRST, MARKER, SEPARATOR, Index, flags_of, index_key_of, key_of
 from ....core.storage.interface import KeyRange
@@ -48,6 +49,7 @@ class Request(NamedTuple):
     index: Index | None = None  # type: ignore[assignment]
     intersection: Intersection | None = None
     among: frozenset[str] | None = None
+    ranking: Ranking | None = None
 
     @property
     def is_narrowed(self) -> bool:
@@ -98,6 +100,8 @@ def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) 
 def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request:
     bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
     request = Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+    if wanted.form == "fold":
+        return request._replace(ranking=wanted.ranking)
     if wanted.form == "key_set":
         return request._replace(index=wanted.index, intersection=wanted.intersection)
     if wanted.among is not None:

@@ -317,7 +317,8 @@ class StatementBuilder:
                 for other in (bound.slot.table, bound.slot.log):
                     fetch.first_key(self._tables[other.name])
             selected = q.countable(q.within(clauses, allowed), steps)
-            demand = Demand(items, hides_rows, not q.covers(clauses, allowed), read.is_narrowed)
+            needs_rows = not q.covers(clauses, allowed)
+            demand = Demand(items, hides_rows, needs_rows, read.is_narrowed, read.ranked_by)
             keys += [fetch.scan()] if read.steps is None else fetch.keys(steps, selected, demand)
         is_exact = len(keys) == 1 and keys[0].is_exact
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)

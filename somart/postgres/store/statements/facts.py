@@ -11,8 +11,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ....core.storage.index_folds import Ranking, Total, ranking_of
 from ....core.storage.rows import TableEntry
-from ..cached.folds import totals_query
+from ..cached.folds import RankingSql, totals_query
 from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable
 from .expressions import constant
@@ -27,7 +28,8 @@ class Facts:
     `pages` has the end, the limit and the positions of each range, by its direction and its start.
     `merges` has the limit and the first entries of several ranges, by their ends and prefixes.
     Those entries lack the prefixes.
-    `groups` has the matches of a range by their form or, for a fold, by the range's prefix.
+    `groups` has the matches of a range by their form.
+    `totals` has the fold of a range, by its ends, its prefix and its ranking.
     `flags` has the type flags of the indexes that are complete and have no pending rows.
 
     The fences and flags are those of an `earlier` result from the same snapshot.
@@ -44,7 +46,8 @@ class Facts:
         self.pages: dict[tuple[Subject, bool], dict[bytes, list[Any]]] = defaultdict(dict)
         self.merges: dict[Subject, dict[frozenset[Any], tuple[int, list[bytes]]]] = {}
         self.counts: dict[Subject, dict[tuple[bytes, bytes], int]] = defaultdict(dict)
-        self.groups: dict[tuple[Subject, str | bytes, bytes, bytes], list[tuple[bytes, int]]] = {}
+        self.groups: dict[tuple[Subject, str, bytes, bytes], list[tuple[bytes, int]]] = {}
+        self.totals: dict[tuple[Subject, bytes, bytes, bytes, Ranking | None], list[Total]] = {}
 
 
 class Ranges(NamedTuple):
@@ -179,17 +182,21 @@ class RangeFacts:
         self._scope.send(Output((ranges.low, ranges.high, f"array_send({groups})"), receive))
         return f"soma.entries where entry = any({entries})"
 
-    def totals(self, ranges: Ranges, fixed: int) -> None:
+    def totals(self, ranges: Ranges, fixed: int, ranking: RankingSql | None) -> None:
         """Fetch the fold of each range, whose prefix has `fixed` columns."""
 
         def receive(facts: Facts, *columns: list[Any]) -> None:
-            for low, high, prefix, array in zip(*columns, strict=True):
-                facts.groups[self._subject, prefix, low, high] = _matches(array)
+            for low, high, prefix, size, array in zip(*columns, strict=True):
+                applied = None
+                if ranking is not None:
+                    applied = ranking_of(ranking.measure, ranking.descending, int.from_bytes(size))
+                facts.totals[self._subject, low, high, prefix, applied] = _matches(array)
 
         assert self._index is not None
-        query = totals_query(self._table, self._index, fixed, ranges[:3], self._now)
+        query = totals_query(self._table, self._index, fixed, ranges[:3], self._now, ranking)
         totals = f"array_send(array(select array[total, int8send(size)] from ({query}) totals))"
-        output = Output((*ranges[:3], totals), receive)
+        size = f"int8send({ranking.size if ranking else 0})"
+        output = Output((*ranges[:3], size, totals), receive)
         self._scope.send(output.for_each(f"from {ranges.source}") if ranges.source else output)
 
 

@@ -8,6 +8,8 @@ from typing import NamedTuple
 from ....core.base import limits
 from ....core.model import query as q
 from ....core.model.query_plan import Access, Plan, Route, intersected_column, shape_of
+from ....core.storage.index_folds import ALL_GROUPS, ranking_of
+from ..cached.folds import RankingSql
 from ..layout.table import PostgresTable
 from .bounds import Bounds, BoundSlot, Given
 from .facts import RangeFacts, Ranges
@@ -42,6 +44,7 @@ class Demand(NamedTuple):
     hides_rows: bool
     needs_rows: bool
     is_narrowed: bool
+    ranked_by: tuple[int | None, bool] | None
 
 
 class QueryFetch:
@@ -81,7 +84,10 @@ class QueryFetch:
             yield from self._groups(plan, plan.groups, clauses[0])
         elif plan.fold is not None and uses_entries:
             access = plan.fold.access
-            self._facts(access).totals(self._ranges(access, clauses[0]), len(access.equal))
+            ranges = self._ranges(access, clauses[0])
+            are_partial = bool(plan.fold.tested or ranges.source)
+            ranking = None if are_partial else self._ranking(demand)
+            self._facts(access).totals(ranges, len(access.equal), ranking)
         elif plan.counts_entries(routes[0]) and not demand.needs_rows:
             for access, clause in _accesses(routes[0], clauses):
                 if access.index is None:
@@ -94,6 +100,17 @@ class QueryFetch:
             if routes[0].races:
                 for access, clause in _accesses(routes[1], clauses):
                     yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
+
+    def _ranking(self, demand: Demand) -> RankingSql | None:
+        if demand.ranked_by is None or (items := demand.items) is None:
+            return None
+        measure, descending = demand.ranked_by
+
+        def size(call: Call) -> int:
+            ranking = ranking_of(measure, descending, items.of(call))
+            return ranking.size if ranking else ALL_GROUPS
+
+        return RankingSql(measure, descending, self._parameters.number((items, "groups"), size))
 
     def _page(
         self,

@@ -167,7 +167,9 @@ class StatementReader(PostgresReader):
         if wanted.form == "count":
             return IndexPage([(b"", self._count(subject, wanted.low, wanted.high))], flags)
         if wanted.form == "fold":
-            totals = self._facts.groups.get((subject, prefix_of(wanted), wanted.low, wanted.high))
+            fold = subject, wanted.low, wanted.high, prefix_of(wanted)
+            unranked = self._facts.totals.get((*fold, None))
+            totals = self._facts.totals.get((*fold, wanted.ranking), unranked)
             return self.abandon() if totals is None else wanted.page(totals, flags)
         return IndexPage(self._matches(subject, wanted), flags)
 
