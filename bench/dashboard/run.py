@@ -9,6 +9,7 @@ import sys
 from datetime import date, timedelta
 from pathlib import Path
 from random import Random
+from statistics import median
 
 import psycopg
 
@@ -60,6 +61,7 @@ REPORTS = {
     ),
 }
 PRODUCTS = 200
+ROUNDS = 3
 
 
 def rows(size):
@@ -95,31 +97,39 @@ def as_text(rows):
     return [list(map(str, row)) for row in rows]
 
 
-def measure_sql(url):
-    """Return the result and the milliseconds of each report, on tables or on views."""
-    measured = []
-    with psycopg.connect(url, autocommit=True, prepare_threshold=None) as link:
-        link.execute("set search_path = soma_views, public")
-        for _, sql in REPORTS.values():
-            result = as_text(link.execute(sql))
-            start = cpu_seconds(link.info.backend_pid)
-            runs = 0
-            while (seconds := cpu_seconds(link.info.backend_pid) - start) < MEASURED_SECONDS:
-                link.execute(sql)
-                runs += 1
-            measured.append((result, 1000 * seconds / runs))
-    return measured
+def measure_sql(link, sql):
+    """Return the result and the milliseconds of a query."""
+    start = cpu_seconds(link.info.backend_pid)
+    runs = 0
+    while not runs or cpu_seconds(link.info.backend_pid) - start < MEASURED_SECONDS:
+        result = as_text(link.execute(sql))
+        runs += 1
+    return result, 1000 * (cpu_seconds(link.info.backend_pid) - start) / runs
 
 
-def measure(rig, node):
-    """Return the result and the milliseconds of each report, and stop the node."""
-    meter = Meter(rig, node)
-    measured = []
-    for path, _ in REPORTS.values():
-        groups, usage = meter.measure(path)
-        measured.append((as_text(group.values() for group in groups), usage.ms))
-    node.server.stop()
-    return measured
+def measure_route(meter, path):
+    """Return the result and the milliseconds of a request."""
+    groups, usage = meter.measure(path)
+    return as_text(group.values() for group in groups), usage.ms
+
+
+def connect(url):
+    options = "-c search_path=soma_views,public"
+    return psycopg.connect(url, autocommit=True, prepare_threshold=None, options=options)
+
+
+def compare(name, tables, meters, views):
+    """Print a report's median times. The systems take turns, since a machine's speed varies."""
+    path, sql = REPORTS[name]
+    rounds = []
+    for _ in range(ROUNDS):
+        expected, peer = measure_sql(tables, sql)
+        own = [*(measure_route(meter, path) for meter in meters), measure_sql(views, sql)]
+        if any(result != expected for result, _ in own):
+            sys.exit(f"{name}: {own} instead of {expected}")
+        rounds.append([peer, *(ms for _, ms in own)])
+    peer, *times = map(median, zip(*rounds, strict=True))
+    print_row(name, f"{peer:.1f}", *(f"{ms:.0f} ({ms / peer:.1f}x)" for ms in times))
 
 
 def main():
@@ -132,14 +142,12 @@ def main():
     tables = {f"shop_{slot}": [[*row.values()] for row in slots[slot]] for slot in slots}
     with running_rig(options.port) as rig:
         url = rig.load(program, slots)
-        measured = [measure(rig, rig.serve(program, where)) for where in (None, url)]
-        sql = measure_sql(rig.load_sql(rig.database("sql"), SCHEMA, tables))
-        measured.append(measure_sql(url))
-    print_row("Report", "SQL", "Embedded", "PostgreSQL", "SQL views", header=True)
-    for name, (expected, peer), *own in zip(REPORTS, sql, *measured, strict=True):
-        if any(result != expected for result, _ in own):
-            sys.exit(f"{name}: {own} instead of {expected}")
-        print_row(name, f"{peer:.1f}", *(f"{ms:.0f} ({ms / peer:.1f}x)" for _, ms in own))
+        peer_url = rig.load_sql(rig.database("sql"), SCHEMA, tables)
+        meters = [Meter(rig, rig.serve(program, where)) for where in (None, url)]
+        print_row("Report", "SQL", "Embedded", "PostgreSQL", "SQL views", header=True)
+        with connect(peer_url) as plain, connect(url) as views:
+            for name in REPORTS:
+                compare(name, plain, meters, views)
 
 
 if __name__ == "__main__":

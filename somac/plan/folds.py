@@ -115,11 +115,14 @@ class FoldReader:
     def _lookup_keys(self, row: Path, inputs: Inputs) -> _GroupKeys | None:
         """Return the inputs of keys that look up other rows, if many rows may share them."""
         columns = self._columns
+        parts = list(inputs)
+        if len({part.field for part in parts if part and part.is_key}) > 1:
+            return None  # there may be a pair of keys for each row, and all totals are in memory
         own_key = key_field(columns.code, columns.source.slot)
         paths: dict[str, tuple[str, Path]] = {}
         samples: dict[str, list[Tree]] = {}
         lookups: dict[str, FoundSlot] = {}
-        for part in inputs:
+        for part in parts:
             if part is None or (field := columns.field(row, part.field)) is None:
                 return None
             if part.path and part.field == own_key:
@@ -148,8 +151,8 @@ class FoldReader:
             cells.append(["cell", GROUP_KEY, "", path_tree(path.steps, path.type.kind)])
         for measure in (one for one in map(literal_string, args[count:]) if one != "count"):
             field, _, function = (measure or "").rpartition(":")
-            path = value_path(self._columns, self._columns.member(self._item, field))
-            if field not in self._fields or (own := self._cells(function, path)) is None:
+            value = value_path(self._columns, self._columns.member(self._item, field))
+            if field not in self._fields or (own := self._cells(function, value)) is None:
                 return None
             measures.append((f"{field}_{function}", function))
             cells += own

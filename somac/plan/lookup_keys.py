@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
+from ..frontend.catalogue.builtins import Effect
 from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.name_resolution import FoundSlot
 from .code import Args
@@ -20,13 +21,15 @@ from .expressions import value_path
 
 
 class KeyInput(NamedTuple):
-    """A value that an index computes from one `field`, and that may be a key of `slot`.
+    """A value that an index computes from one `field`.
 
-    Without a `path`, any value of the field will do.
+    Without a `path`, any value of the field will do. It `is_key` if it is the argument of a lookup,
+    which is in `slot`, or of a helper that reads.
     """
 
     field: str
     path: Path | None
+    is_key: bool = False
     slot: FoundSlot | None = None
 
 
@@ -90,7 +93,7 @@ class KeyInputs:
                 return self._is_row(term, target)
         return isinstance(term.node, n.Int)
 
-    def _parts(self, term: Term, key_of: FoundSlot | None = None) -> Inputs:
+    def _parts(self, term: Term, is_key: bool = False, key_of: FoundSlot | None = None) -> Inputs:
         """Yield the largest parts of an expression that an index can group by."""
         nodes = list(walk(term.node))
         variables = filter(None, (self._columns.var(term, node) for node in nodes))
@@ -105,14 +108,15 @@ class KeyInputs:
         if is_value and len(fields) == uses and len(set(fields)) == 1:
             path = value_path(self._columns, term)
             if path is not None and is_group_key(self._columns, path):
-                yield KeyInput(fields[0], path, key_of)
+                yield KeyInput(fields[0], path, is_key, key_of)
                 return
         if self._is_row(term, term.node):
             yield None
+        reads = Effect.READ_SLOT in self._code.effects_at(term.body, term.node)
         operation = self._code.effects.at(term.body, term.node)
         slot = operation.slot if operation and operation.name in ("get", n.INDEX) else None
         for child in children(term.node):
-            yield from self._parts(self._in_helper(term, child) or term.at(child), slot)
+            yield from self._parts(self._in_helper(term, child) or term.at(child), reads, slot)
 
     def _in_helper(self, call: Term, argument: n.Node) -> Term | None:
         """Return the body of a helper that gets the row as an argument without validating it."""

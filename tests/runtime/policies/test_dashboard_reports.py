@@ -45,6 +45,7 @@ OTHERS = {
     "tested": f"filter(o => o.units != 1) |> {BEST}",
     "merged": f"filter(o => contains([0, 1, 2], o.units)) |> {BEST}",
     "failing": 'agg(o => (customers[o.customer] ?? fail(404, "{o.customer}")).country, "count")',
+    "two_keys": f'agg(o => {{ {COUNTRY}, owner: orgs[o.org] }}, "count")',
     "by_row": 'agg(o => o.total > len(customers[o.customer]?.country ?? ""), "count")',
 }
 REPORTS = RANKINGS | JOINS | OTHERS

@@ -89,8 +89,11 @@ def _totals(source: SortedEntries | DiskEntries, wanted: IndexRange) -> Iterator
     assert wanted.index.packing is not None
     rest = wanted.reading("keys", 4 * limits.ROWS_PER_PAGE)
     while entries := source.entries(rest):
-        yield from wanted.index.packing.fold(entries)
-        rest = rest.after(entries[-1])
+        totals = wanted.index.packing.fold(entries)
+        yield from totals
+        # A total costs more than an entry, so a batch must be longer if it has many groups.
+        size = min(max(len(entries), 16 * len(totals)), 32 * limits.ROWS_PER_PAGE)
+        rest = rest.after(entries[-1])._replace(limit=size)
 
 
 def _groups(source: SortedEntries | DiskEntries, wanted: IndexRange) -> list[Match]:
