@@ -30,6 +30,8 @@ NOT_ROLES = (ANONYMOUS, USER, OUTSIDER, FOUNDER)
 
 UNDECIDED = "undecided"
 NO_POLICY = "no policy"
+IS, OR = " is ", " or "
+"""The words in a condition such as `if status is Live or Trial`."""
 
 
 def route_name(route: Body) -> str:
@@ -74,7 +76,19 @@ class Grant(NamedTuple):
             is_narrower = self.who == USER and other.who != ANONYMOUS
             if not (is_narrower or (self.who, other.who) == (OUTSIDER, FOUNDER)):
                 return False
-        return needed.issubset(other.conditions)
+        return all(any(_implies(known, x) for known in other.conditions) for x in needed)
+
+
+def _implies(known: str, needed: str) -> bool:
+    """Return whether a condition is another one, or allows fewer values of the same field."""
+    test, _, allowed = known.partition(IS)
+    other_test, _, named = needed.partition(IS)
+    if test.startswith("if ") and allowed and named:
+        values, others = set(allowed.split(OR)), set(named.split(OR))
+        if other_test == test.replace("if", "unless", 1):
+            return values.isdisjoint(others)
+        return other_test == test and values <= others
+    return known == needed
 
 
 class Entry(NamedTuple):

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.foreign_keys import KEY, fields_of, foreign_keys, type_at
 from ...frontend.declarations.policies import WRITES
@@ -79,7 +80,10 @@ def _may_reuse_keys(context: CheckContext, tenants: n.Slot) -> bool:
     """Return whether handlers delete tenants, and none creates one under a generated key."""
     uses = [use for use in context.effects.on_slot(tenants) if not use.body.is_test]
     for write in (use for use in uses if use.name == "set" and use.args):
-        draws_uuid = any(use.name == "uuid" for use in context.effects.own(write.body))
+        parts = list(walk(write.args[0]))
+        for let in (x for x in context.resolution.nodes(write.body) if isinstance(x, n.Let)):
+            parts += walk(let.value) if n.Name(let.name) in parts else ()
+        draws_uuid = n.Call("uuid", ()) in parts
         if draws_uuid or inserting_handlers(context.program, write.args[0]) is not None:
             return False
     return {"set", "delete"} <= {use.name for use in uses}

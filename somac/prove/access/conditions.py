@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import KEY
 from ...resolve.annotations.claims import claims_record
-from ...verify.access_table import ANY_ROLE, NOT_ROLES, Grant
+from ...verify.access_table import ANY_ROLE, IS, NOT_ROLES, Grant
 from ..memory_model import values as v
 from ..memory_model.state import HAS
 from ..memory_model.type_paths import validated_types
@@ -241,7 +241,7 @@ def literal_tests(field: str, part: Term, formula: Term) -> Iterator[tuple[str, 
         yield field, part
     elif part.data.part == "atom":
         for literal in literals_compared_with([part], [formula]):
-            yield f"{field} is {plain_words(literal)}", t.eq(part, t.string(literal))
+            yield field + IS + plain_words(literal), t.eq(part, t.string(literal))
 
 
 def _is_flag(term: Term) -> bool:

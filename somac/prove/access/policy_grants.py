@@ -41,7 +41,7 @@ class PolicyGrants:
         """Return the grants of an operation. Raises SolverError and Unmodelled."""
         access, exists = self._any_access(slot, operation)
         standing = self._standing
-        standing.log.outcomes.clear()
+        standing.begin()
         permitted = standing.permits(access, BEFORE)
         if (exists, permitted) not in self._decided:  # Most operations share their policies.
             tenant = standing.tenant_of(access.table, _KEY, access.row, BEFORE)
@@ -51,7 +51,7 @@ class PolicyGrants:
     def of_roles(self, tenants: n.Slot) -> Iterator[tuple[str, list[Grant]]]:
         """Yield each role in a tenant, with the users to whom the declaration gives it."""
         access, _ = self._any_access(tenants, READ)
-        self._standing.log.outcomes.clear()
+        self._standing.begin()
         tenant = self._standing.tenant_of(access.table, _KEY, access.row, BEFORE)
         for role, has_role in self._standing.classes(tenant, t.TRUE).conditions.items():
             if role not in NOT_ROLES:

@@ -8,10 +8,12 @@ so removing a test removes a condition, and adding a test removes none.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from ...frontend.declarations.foreign_keys import KEY, VALUE, foreign_keys
+from ...frontend.declarations.foreign_keys import KEY, VALUE, ForeignKey, foreign_keys
+from ...resolve.access.tenants import tenant_of
+from ...verify.access_table import IS, OR
 from ..memory_model import values as v
 from ..memory_model.state import HAS
 from ..smt import terms as t
@@ -23,7 +25,6 @@ from .queries import Query, columns_in
 from .rows import NEW, Access, AccessContext
 from .standing import Standing, plain_words
 
-FOR_THIS_ROW = "for this row"
 _OPPOSITES = {
     conditions.OWN: "unless own ",
     conditions.ROLE: "unless role ",
@@ -70,8 +71,8 @@ class Case(NamedTuple):
 class Requirements:
     """The possible requirements of an access that takes place if `happens` holds.
 
-    A route has `arguments`. Its tests of other rows than the caller's credentials do not count, or
-    each check of a stock would. Nor do those that a client passes by choosing an argument.
+    A route has `arguments`. Its tests of other rows count only for parents and credentials, or each
+    check of a stock would. Those that a client passes by choosing an argument do not count.
     """
 
     def __init__(
@@ -88,14 +89,16 @@ class Requirements:
         self._arguments = arguments
         self._names = context.names_except()
         self._claims = set(conditions.claim_symbols(standing, [happens]))
+        self._parents = set(self._parent_tables())
         self._mentioned = set(t.subterms([happens]))
-        self._ties = self._find_ties()
-        self._tests = [*self._owners(), *self._flags(), *self._written_tests(log)]
+        self._ties = list(self._find_ties())
+        written = sorted(self._written_tests(log), key=_order_of_test)
+        self._tests = [*self._owners(), *self._flags(), *written]
 
     @property
     def terms(self) -> list[Term]:
         """The terms that a query must know."""
-        return [self._happens, *self._ties.values(), *(test.term for test in self._tests)]
+        return [self._happens, *(test.term for test in (*self._ties, *self._tests))]
 
     def of(self, query: Query, case: Case, candidates: Candidates) -> tuple[list[str], list[Term]]:
         """Return the names and the terms of what a case requires."""
@@ -104,24 +107,33 @@ class Requirements:
             return not case.may_hold(query, [self._happens], [term])
 
         credentials = {_row_of(column) for column in columns_in(case.grounds.values())}
-        terms = [tie for row, tie in self._ties.items() if row in credentials and is_necessary(tie)]
-        names = [FOR_THIS_ROW] if terms else []
-        stated, is_policy = self._stated(case.grounds), self._arguments is None
+        stated, is_policy = self._stated(case), self._arguments is None
+        counted: set[_Row | None] = {None, *credentials}
+        names: list[str] = []
+        terms: list[Term] = []
+        for tie, ((path, row),), name in self._ties:
+            if row in credentials and is_necessary(tie) and query.may_hold(terms, [[tie]]):
+                terms.append(tie)
+                if conditions.OWN + path not in case.grounds:
+                    names.append(name)
+            elif row and row[0] in self._parents and is_necessary(tie):
+                counted.add(row)
         for test in (*_exclusions(candidates, is_policy), *self._tests):
-            sources = {x.name for x in test.sources if is_policy or x.row in (None, *credentials)}
+            sources = {x.name for x in test.sources if is_policy or x.row in counted}
             if not test.name:
                 sources = sources - stated if sources - stated - {_CALLER} else set()
             if (test.sources and not sources) or test.name in case.grounds:
                 continue
             if is_necessary(test.term) and case.may_hold(query, [*case.usual, *terms], [test.term]):
-                names.append(test.name or f"depending on {', '.join(sorted(sources))}")
+                names.append(_described(test, sources, case.grounds))
                 terms.append(test.term)
-                stated |= sources
+                stated |= sources if test.name else set()
         return list(dict.fromkeys(names)), terms
 
-    def _stated(self, grounds: Candidates) -> set[str]:
+    def _stated(self, case: Case) -> set[str]:
         """Return the fields that the class and the grounds of a grant already speak of."""
-        names = {x.name for term in grounds.values() for x in self._sources_in(term)}
+        terms = (*case.grounds.values(), *case.false)
+        names = {x.name for term in terms for x in self._sources_in(term)}
         return names | {self._standing.tenant_path(self._access.table) or KEY}
 
     # --- The possible requirements ----------------------------------------------------------------
@@ -144,6 +156,13 @@ class Requirements:
         ]
         tests.sort(key=lambda test: test.name)
         yield from (test._replace(name=f"if {test.name}") for test in tests)
+        by_source: dict[tuple[_Source, ...], list[_Test]] = {}
+        for test in (test for test in tests if IS in test.name):
+            by_source.setdefault(test.sources, []).append(test)
+        for sources, same in by_source.items():
+            literals = OR.join(test.name.partition(IS)[2] for test in same)
+            is_any = t.or_(*(test.term for test in same))
+            yield _Test(is_any, sources, f"if {sources[0].name}{IS}{literals}")
         yield from (_Test(t.not_(term), sources, f"unless {name}") for term, sources, name in tests)
 
     def _written_tests(self, log: OutcomeLog) -> Iterator[_Test]:
@@ -161,33 +180,46 @@ class Requirements:
         names = {part.data.name for part in _operands(test) if part.op == "apply"}
         return names.isdisjoint(self._settings) and not names.isdisjoint(self._arguments or ())
 
-    def _find_ties(self) -> dict[_Row, Term]:
-        """Return for each other row that it names this one, its parent or its tenant."""
-        targets = list(self._identifiers())
-        ties: dict[_Row, Term] = {}
-        for column in columns_in([self._happens]):
-            symbol, key = column.data, column.args[0]
-            if column.free or symbol.name == self._access.table.name:
-                continue
-            if symbol.part == HAS:
-                parts = key.args if t.is_call(key, "tuple") or key.op == "text" else (key,)
-                others = [part for part in parts if part is not self._standing.user.atom]
-                tie = t.and_(column, _shares_value(others, targets))
-            else:
-                tie = _shares_value([column] if symbol.part in ("int", "atom") else [], targets)
-            ties[_row_of(column)] = t.or_(ties.get(_row_of(column), t.FALSE), tie)
-        return ties
+    def _find_ties(self) -> Iterator[_Test]:
+        """Yield for each other row that it names this one, one of its parents, or its tenant."""
+        context, access = self._context, self._access
+        read = (column for column in columns_in([self._happens]) if not column.free)
+        others = [column for column in read if column.data.name != access.table.name]
+        for path in self._identifying_paths():
+            value = context.value_at(access.table, access.key, access.row, path)
+            target = value.atom if value.may_be(v.STRING) else value.number
+            name = "for this row" if path == KEY else f"for its {path}"
+            for row in dict.fromkeys(map(_row_of, others)):
+                ties = (self._names_value(x, target) for x in others if _row_of(x) == row)
+                if (tie := t.or_(*ties)) is not t.FALSE:
+                    yield _Test(tie, (_Source(path, row),), name)
 
-    def _identifiers(self) -> Iterator[Term]:
-        context, (_, table, key, *_) = self._context, self._access
-        slot = context.slot_of(table)
-        paths = [path for path in context.paths_of(table) if path.startswith(KEY)]
-        paths += (
-            reference.path for reference in foreign_keys(table.cell) if reference.slot is slot
-        )
-        for path in filter(None, (*paths, self._standing.tenant_path(table))):
-            value = context.value_at(table, key, self._access.row, path)
-            yield value.atom if value.may_be(v.STRING) else value.number
+    def _names_value(self, column: Term, target: Term) -> Term:
+        """Return that a field, or a part of the key of a lookup, equals `target`."""
+        if column.data.part != HAS:
+            is_alike = column.data.part in ("int", "atom") and column.sort == target.sort
+            return t.eq(column, target) if is_alike else t.FALSE
+        key = column.args[0]
+        parts = key.args if t.is_call(key, "tuple") or key.op == "text" else (key,)
+        alike = (x for x in parts if x.sort == target.sort and x is not self._standing.user.atom)
+        return t.and_(column, t.or_(*(t.eq(part, target) for part in alike)))
+
+    def _references(self) -> list[ForeignKey]:
+        table = self._access.table
+        return [key for key in foreign_keys(table.cell) if key.slot is self._context.slot_of(table)]
+
+    def _identifying_paths(self) -> Iterable[str]:
+        table = self._access.table
+        of_key = (path for path in self._context.paths_of(table) if path.startswith(KEY))
+        paths = (*(key.path for key in self._references()), self._standing.tenant_path(table))
+        return dict.fromkeys(filter(None, (*paths, *of_key)))
+
+    def _parent_tables(self) -> Iterator[str]:
+        program = self._context.program
+        parents = [key.parent(program) for key in self._references()]
+        if tenant := tenant_of(program):
+            parents.append(tenant.slot)
+        return (self._context.table_of(parent).name for parent in parents if parent)
 
     # --- Sources ----------------------------------------------------------------------------------
 
@@ -216,6 +248,13 @@ class Requirements:
         return _Source(plain_words(name + field), _row_of(term)) if name else None
 
 
+def _described(test: _Test, sources: Collection[str], grounds: Candidates) -> str:
+    """Return the text of a requirement. The opposite of a ground is about a second row."""
+    if test.name.replace("unless ", "if ", 1) in grounds:
+        return f"{test.name} of another row"
+    return test.name or f"depending on {', '.join(sorted(sources))}"
+
+
 def _row_of(column: Term) -> _Row:
     return column.data.name, column.args[0]
 
@@ -238,5 +277,7 @@ def _exclusions(candidates: Candidates, has_owners: bool) -> Iterator[_Test]:
                 yield _Test(t.not_(holds), (), opposite + name.removeprefix(prefix))
 
 
-def _shares_value(values: Collection[Term], others: Collection[Term]) -> Term:
-    return t.or_(*(t.eq(a, b) for a in values for b in others if a.sort == b.sort))
+def _order_of_test(test: _Test) -> tuple[int, list[str]]:
+    """Put simple tests first, whatever their order in the source."""
+    names = sorted({source.name for source in test.sources})
+    return len(names), names

@@ -27,6 +27,7 @@ from .requirements import Case, Requirements
 from .row_lemmas import RowFacts
 from .rows import Access
 from .standing import Classes, Standing
+from .tracer import SENT_FIELDS
 from .traces import Trace, caller_in, with_jobs
 
 Excess = tuple[n.Slot, str, Grant, n.Node]
@@ -43,6 +44,7 @@ class RouteGrants:
         self._trace = with_jobs(trace, self._caller)
         self._standing = Standing(trace.context, trace.run, self._caller.request)
         self._arguments = [f"{trace.run.name} {name}" for name in route.params]
+        self._arguments += (f"{trace.run.name} .{field}" for field in SENT_FIELDS)
         guard = access_of(route.handler)
         self._signed = ("signed",) if guard and guard.signed else ()
         self._passes_guards = passes_guards(trace.run, route.handler, self._caller.request)
@@ -83,6 +85,7 @@ class RouteGrants:
         return t.and_(is_client, t.not_(self._standing.ever_permits(access)))
 
     def _grants(self, access: Access, happens: Term) -> list[Grant]:
+        self._standing.begin()
         is_denied, tenant = self._is_denied(access), self._tenant_of(access)
         if (exceeds := t.and_(happens, is_denied)) is FALSE:
             return []

@@ -11,19 +11,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
+from itertools import combinations
 from typing import NamedTuple
 
 from ...frontend.declarations.foreign_keys import SET_NULL, foreign_keys
 from ...frontend.declarations.tenant_slots import tenant_path
+from ...resolve.annotations.unique_fields import unique_fields
 from ...resolve.code.effects import effects_of
 from ..memory_model import values as v
-from ..memory_model.state import HAS, columns
+from ..memory_model.state import BEFORE, HAS, columns
 from ..memory_model.tables import Table
 from ..smt import terms as t
 from ..smt.solver import Solver
 from ..smt.terms import Path, Sort, Term
 from ..symbolic.functions import key_number
 from ..symbolic.keys import components
+from ..symbolic.operators import both
 from ..symbolic.steps import Step
 from .queries import TrustedRules, columns_in, may_hold
 from .rows import NEW, Access, AccessContext
@@ -74,11 +77,27 @@ class RowFacts:
         for term in columns_in(terms):
             if variants := self._context.variants_in(term):
                 yield t.or_(*(t.eq(term, t.string(name)) for name in variants))
+        yield from self._unique_rows(terms)
         rules = list(self._rules.instances(terms))
         yield from (fact for _, fact in rules)
         read = [*terms, *(fact for rule, fact in rules if rule.enforced)]
         yield from self._instances(read, self._key_lemmas(read))
         yield from self._lasting_values(read, self._is_lasting)
+
+    def _unique_rows(self, terms: Sequence[Term]) -> Iterator[Term]:
+        """Yield that two rows are one if they agree in fields that are `unique` together."""
+        context = self._context
+        rows = [x for x in columns_in(terms) if x.data.part == HAS and not x.data.version]
+        for first, second in (
+            pair for pair in combinations(rows, 2) if pair[0].data == pair[1].data
+        ):
+            table, keys = context.tables.by_name[first.data.name], (*first.args, *second.args)
+            if table.kind != "slot" or table.is_weak or not context.enforces_types:
+                continue
+            a, b = (context.row(BEFORE, table, key) for key in keys)
+            for names in unique_fields(context.program, context.slot_of(table)):
+                same = (_is_same_scalar(a.field(name), b.field(name)) for name in names)
+                yield t.implies(t.and_(first, second, *same), t.eq(*keys))
 
     def about_tenants(self, terms: Sequence[Term]) -> Iterator[Term]:
         """Yield only that rows keep their tenants, which is cheap to prove and often enough."""
@@ -189,6 +208,11 @@ class RowFacts:
     def _may_hold(self, formula: Term, lemmas: Lemmas | None = None) -> bool:
         facts = partial(self._instances, lemmas=lemmas or {})
         return may_hold(self._context, self._solver, formula, facts)
+
+
+def _is_same_scalar(a: v.Value, b: v.Value) -> Term:
+    ints = t.and_(both(a, b, v.INT), t.eq(a.number, b.number))
+    return t.or_(ints, t.and_(both(a, b, v.STRING), t.eq(a.atom, b.atom)))
 
 
 def _key_part(table: Table, position: int, key: Term) -> Term:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
@@ -30,12 +30,28 @@ from .rows import Access, AccessContext
 class Classes(NamedTuple):
     """The condition that a caller is in each class. One of them holds.
 
-    `assumed` is what the types say about the role, and `tables` are those that it comes from.
+    `assumed` is what is known about the role, and `tables` are those that it comes from.
     """
 
     conditions: dict[str, Term]
     assumed: Term = TRUE
     tables: tuple[str, ...] = ()
+
+
+@dataclass
+class _Judgement(Execution):
+    """Keeps the `choices` of unknowns apart, such as that `find` gives a row which matches.
+
+    As a failure, a wrong choice would look like a policy that rejects its caller.
+    """
+
+    choices: list[Term] = field(default_factory=list)
+
+    def assume(self, condition: Term) -> None:
+        if condition is FALSE or self.bound or self.now.assumed[1:]:  # in or after a loop
+            super().assume(condition)
+        else:
+            self.choices.append(t.implies(self.alive, condition))
 
 
 class Standing:
@@ -47,8 +63,13 @@ class Standing:
         self._context = context
         self._tenant = tenant_of(context.program)
         # No row expires while it is judged. The symbols have their own names, but share `gaps`.
-        self._run = replace(run, name="standing", instant=True, is_job=False, bound=())
+        self._run = _Judgement("standing", run.types, instant=True, gaps=run.gaps)
         self._parent_key = cache(self._find_parent_key)
+
+    def begin(self) -> None:
+        """Forget the evaluations for earlier accesses."""
+        self.log.outcomes.clear()
+        self._run.choices.clear()
 
     def _interpreter(self, state: State, caller: Caller | None = None) -> Interpreter:
         self._run.now, self._run.caller = Progress(state, origin=state), caller
@@ -128,7 +149,7 @@ class Standing:
         """
         is_user = self.user.is_(v.STRING)
         if tenant is None:
-            return Classes({ANONYMOUS: t.not_(is_user), USER: is_user})
+            return Classes({ANONYMOUS: t.not_(is_user), USER: is_user}, t.and_(*self._run.choices))
         self._run.tables_read = {}
         role, is_member = self._role(tenant, BEFORE)
         if later is not BEFORE:
@@ -143,7 +164,9 @@ class Standing:
         roles = dict(self._roles(role, formula))
         conditions |= {name: t.and_(is_old, is_user, is_member, x) for name, x in roles.items()}
         has_role = t.implies(is_member, t.or_(*roles.values()))
-        return Classes(conditions, has_role, tuple(self._run.tables_read))
+        return Classes(
+            conditions, t.and_(has_role, *self._run.choices), tuple(self._run.tables_read)
+        )
 
     def _role(self, tenant: Value, state: State) -> tuple[Value, Term]:
         """Return the caller's role, and the condition that there is one."""
@@ -178,8 +201,8 @@ class Standing:
         program = self._context.program
         record = program.records.get(claims_record(program) or "")
         if record and t.has_role(term, "input"):
-            for field in (x for x in record.fields if term.data.path == (f".{x.name}",)):
-                yield from variants_of(program, field.type)
+            for claim in (x for x in record.fields if term.data.path == (f".{x.name}",)):
+                yield from variants_of(program, claim.type)
 
 
 def role_name(literal: str) -> str:

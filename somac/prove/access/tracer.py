@@ -20,11 +20,14 @@ from ..memory_model import values as v
 from ..memory_model.values import Value
 from ..smt import terms as t
 from ..smt.terms import FALSE, TRUE, Term
+from ..symbolic.declared_types import argument
 from ..symbolic.execution import Execution
 from .outcome_log import LoggingInterpreter, OutcomeLog
 from .rows import Access, AccessContext
 from .scans import PICKS, TESTS, guarded_code, scans_of
 from .traced_memory import Job, Run, TracedMemory
+
+SENT_FIELDS = ("headers", "cookies")
 
 
 class Untraced(NamedTuple):
@@ -80,6 +83,20 @@ class Tracer(LoggingInterpreter):
             value = self._after_scan(node, value)
         self.memory.node = outer
         return value
+
+    def _field(self, target: Value, node: n.Field) -> Value:
+        """Give the headers and cookies of a request their type, since they may be credentials."""
+        if node.name not in SENT_FIELDS or not self._is_request(target):
+            return super()._field(target, node)
+        strings = n.TypeRef("Map", (n.TypeRef("String"), n.TypeRef("String")))
+        return argument(self.context.program, f"{self.run.name} .{node.name}", strings)
+
+    def _is_request(self, value: Value) -> bool:
+        handler, size = self.memory.entry.handler, value.size
+        params = self.context.program.requests(handler) if handler else ()
+        names = [f"{self.run.name} {param}" for param in params]
+        is_whole = t.has_role(size, "input") and not size.data.path
+        return is_whole and size.data.name in names
 
     def _note_operation(self, use: Operation, result: Value) -> None:
         """Record the reads that the memory does not see row by row."""

@@ -85,6 +85,20 @@ def test_a_child_has_the_tenant_of_its_parent():
     assert policy_lines(teams(code), "likes")[0].endswith(" likes: Admin")
 
 
+def test_a_membership_that_a_query_finds():
+    source = teams("""memory { seats: Map<Int, Seat> [persistent, public, unique(org, user)] }
+    on role_of(org: Int, user: String) -> Role? {
+        (seats.values |> find(s => s.org == org && s.user == user))?.role }
+    policy "admins" [write] for d in docs { role_of(d.org, caller.user) == Admin }""")
+    source = source.replace("members[(org, caller.user)]", "role_of(org, caller.user)")
+    assert policy_lines(
+        "cell type Seat { org: Int, user: String, role: Role }" + source, "docs"
+    ) == [
+        "read docs: Admin, Member",
+        "insert, update, delete docs: Admin",
+    ]
+
+
 BY_CLAIM = """
 cell type Doc { org: String }
 cell A {
@@ -158,12 +172,14 @@ def test_a_wider_declaration_is_wider_access(source, old, new):
     [
         (plain(OWN), plain(f"{OWN} || p.team == caller.user")),
         (plain(f"{OWN} && p.open"), plain(OWN)),
+        (plain('contains(["a", "b"], p.team)'), plain('contains(["a", "b", "c"], p.team)')),
+        (plain('p.team == "a"'), plain('p.team != "b"')),
         (plain("true"), plain("true", "[public]")),
         (plain("users[caller.user]?.is_admin == true"), plain("users.has(caller.user)")),
         (by_claim(ROLE, 'caller.claims.role != "guest"'), by_claim(ROLE, "true")),
         (by_claim(ROLE, 'caller.claims.role == "admin"'), by_claim(ROLE, "true")),
     ],
-    ids=["owner", "field", "anonymous", "lookup", "excluded role", "named role"],
+    ids=["owner", "field", "set", "value", "anonymous", "lookup", "excluded role", "named role"],
 )
 def test_a_wider_policy_is_beyond_a_narrower_one(narrow, wide):
     narrow, wide = table_of(narrow), table_of(wide)

@@ -140,6 +140,7 @@ def test_a_repeating_job_may_move_on_to_other_rows():
         ("d.open", "public", "anonymous (if open)"),
         ("token != () && d.code == token", "public", "anonymous (knows docs.code)"),
         ('d.code == sha256(token ?? "")', "public", "anonymous (knows docs.code)"),
+        ('d.code == (req.headers["x-key"] ?? "")', "public", "anonymous (knows docs.code)"),
         ("d.code == token", "public", "anonymous"),
         ('(d.code ?? "") == token', "public", "anonymous"),
         ('check_password(token ?? "", d.code)', "public", "anonymous (knows a password)"),
@@ -163,6 +164,8 @@ policy "nobody" for link in links { false }"""
     [
         ("link.doc == id", "for this row"),
         ("link.expiry > now_ms()", "depending on links.expiry"),
+        ("link.doc == d.org", "for its org"),
+        ('orgs[d.org]?.name == "open"', "if orgs.name is open"),
         ("token == KEY", "depending on KEY"),
         ("len(d.text) < 9", "depending on text"),
     ],

@@ -64,7 +64,7 @@ MISTAKES = {
     " notes delete Member": (MAIN, 'a note" [write]', 'a note" [insert, update]'),
     " notes insert Viewer (own author)": (ORGS, 'Member = "member"', 'Member = "member", Viewer'),
     " invitations delete outsider": (ORGS, "?.role == Admin", "?.role != Member"),
-    " members insert outsider (own email; with invitations; for this row)": (
+    " members insert outsider (own email; with invitations; for its org)": (
         ORGS,
         "invitations[(m.org, m.email)]?.role == m.role",
         "invitations.has((m.org, m.email))",
