@@ -9,6 +9,7 @@ from somart.core.backends.sqlite.index_tables import IndexTables
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.core.storage.index_ranges import IndexRange
+from somart.core.storage.indexes import Index
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
 from tests.backends.postgres.shop_nodes import compiled
@@ -75,6 +76,7 @@ def test_writes_between_steps_leave_exact_entries(folder, monkeypatch, steps, so
         raise apsw.IOError("failed")
 
     monkeypatch.setattr(limits, "INDEX_SORT_BYTES", sort_bytes)
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 3)
     with opened(folder) as app:
         index_after(app, steps)
         for key in "k0", "k0b", "k4", "k7", "k9":
@@ -85,6 +87,39 @@ def test_writes_between_steps_leave_exact_entries(folder, monkeypatch, steps, so
             with pytest.raises(SomaError):
                 app.call("Shop", "remove", ("k1",))
         assert_exact(app)
+
+
+def test_a_failure_halves_the_next_step(folder, monkeypatch):
+    insert = IndexTables._insert
+    sizes = []
+
+    def fail_at_first(self, number, entries):
+        sizes.append(len(entries))
+        if len(sizes) == 1:
+            raise apsw.IOError("failed")
+        insert(self, number, entries)
+
+    monkeypatch.setattr(IndexTables, "_insert", fail_at_first)
+    with opened(folder) as app:
+        finish_indexes(app.engine)
+        assert_exact(app)
+    assert sizes[:3] == [20, 10, 13]
+
+
+def test_a_commit_can_change_a_row_while_a_step_computes_its_entries(folder, monkeypatch):
+    entries = Index.entries
+
+    def write_meanwhile(*args):
+        monkeypatch.setattr(Index, "entries", entries)
+        assert not app.engine.database._lock.locked()
+        app.call("Shop", "put", ("k0", "a new"))
+        return entries(*args)
+
+    with opened(folder) as app:
+        index_after(app, 0)
+        monkeypatch.setattr(Index, "entries", write_meanwhile)
+        assert_exact(app)
+        assert app.call("Shop", "hits", ("new",)) == 1
 
 
 def test_a_restart_collects_a_partly_written_batch_again(folder):

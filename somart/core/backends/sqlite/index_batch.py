@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from heapq import merge
 from io import BytesIO
 from itertools import islice
+from typing import Any
 
 from ...storage.indexes import key_of, keys_of
 
@@ -19,12 +20,14 @@ class IndexBatch:
     """The entries of the rows from `first_key` up to `next_key`, or to the end if that is None.
 
     It collects them until it is closed, and then hands them out until it `is_drained`. It omits
-    the rows that have lost an entry meanwhile, and lists them as `outdated`.
+    the rows that have lost an entry meanwhile, and lists them as `outdated`. The last rows of its
+    range are `waiting`, each with its state, until their entries are computed.
     """
 
     def __init__(self, first_key: str) -> None:
         self.first_key = first_key
         self.next_key: str | None = first_key
+        self.waiting: list[tuple[Any, Any]] = []
         self.size = 0
         self.is_closed = False
         self.is_drained = False
@@ -33,14 +36,13 @@ class IndexBatch:
         self._runs: list[Iterator[bytes]] = []
         self._merged: Iterator[bytes] = iter(())
 
-    def add(self, entries: list[bytes], next_key: str | None) -> None:
+    def add(self, entries: list[bytes]) -> None:
         """Add the entries of the next rows. Packed, they take a third of the memory."""
         entries = sorted(entries)
         packed = b"".join(entries)
         lengths = array("I", map(len, entries))
         self._runs.append(map(BytesIO(packed).read, lengths))
         self.size += len(packed) + lengths.itemsize * len(lengths)
-        self.next_key = next_key
 
     def close(self) -> None:
         self._merged = merge(*self._runs)

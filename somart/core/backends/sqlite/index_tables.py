@@ -45,6 +45,7 @@ CREATE TEMP TRIGGER IF NOT EXISTS soma_maintained BEFORE UPDATE OF format ON mai
 """
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 _TRIGGERS = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB ?"
+_ADVANCE = "UPDATE soma_indexes SET next_key = ? WHERE id = ?"
 _UNREADABLE = TableEntry(b"")
 """Stands for a corrupt or encrypted row. It has no fields, so it makes queries scan."""
 
@@ -70,7 +71,7 @@ class SqlIndex:
         return self.file.next_keys.get(self, "") is None
 
     def build_some(self) -> bool:
-        return self.file.change(lambda: self.file.index_page(self)) and not self.complete
+        return self.file.build_step(self) and not self.complete
 
     def entries_of(self, key: Key, row: Callable[[str, Key], TableEntry | None]) -> list[bytes]:
         state = row(self.states, key) if self.states else None
@@ -100,8 +101,8 @@ class IndexTables:
     """The `IndexStorage` of a file. `tables` has the number of each index, and `next_keys` the
     key at which its build continues, or None.
 
-    Except for `index`, `keep_only`, `change` and `reading`, methods need the lock and raise
-    apsw.Error.
+    Except for `index`, `keep_only`, `change`, `build_step` and `reading`, methods need the lock and
+    raise apsw.Error.
     """
 
     def __init__(
@@ -112,7 +113,8 @@ class IndexTables:
         self.tables: dict[SqlIndex, int] = {}
         self.next_keys: dict[SqlIndex, str | None] = {}
         self.built_entries = 0
-        self._batches: dict[int, IndexBatch] = {}
+        self._batches: dict[SqlIndex, IndexBatch] = {}
+        self._step_entries = limits.INDEX_STEP_ENTRIES
         self._invalid: set[int] = set()
         self._damaged: set[SqlIndex] = set()
         if connection.table_exists("main", "soma_indexes"):
@@ -173,8 +175,8 @@ class IndexTables:
                 after = {entry for key in keys for entry in index.entries_of(key, new)}
                 self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
                 self._insert(number, after - before)
-                if number in self._batches:
-                    self._batches[number].note_removed(before - after)
+                if index in self._batches:
+                    self._batches[index].note_removed(before - after)
             except apsw.CorruptError:
                 self._damaged.add(index)
                 raise
@@ -202,53 +204,82 @@ class IndexTables:
             self._lock.release()
         return True
 
-    def index_page(self, index: SqlIndex) -> None:
-        """Take the next step of a build, after creating the index if it is new."""
-        next_key = self.next_keys.get(index, "")
-        with self._connection:
-            number = self.tables.get(index) or self._create(index)
-            # After a failure or a restart, the batch is collected again.
-            batch = self._batches.pop(number, None) or IndexBatch(next_key or "")
+    def build_step(self, index: SqlIndex) -> bool:
+        """Take the next step of a build, and return whether it succeeded."""
+        is_done = self.change(lambda: self._read_rows(index))
+        if is_done and (batch := self._batches.get(index)) is not None:
             if not batch.is_closed:
-                self._collect(index, batch)
+                self._compute_entries(index.index, batch)
             if batch.is_closed:
-                self._write_some(index, number, batch)
-            is_written = batch.is_drained and not batch.outdated
-            if is_written:
-                next_key = batch.next_key
-                self.run("UPDATE soma_indexes SET next_key = ? WHERE id = ?", (next_key, number))
-        self.tables[index], self.next_keys[index] = number, next_key
-        if not is_written:
-            self._batches[number] = batch
+                is_done = self.change(lambda: self._write_entries(index))
+                self._resize_steps(is_done)
+        return is_done
 
-    def _collect(self, index: SqlIndex, batch: IndexBatch) -> None:
-        """Add the entries of the next page of rows to a batch."""
+    def _resize_steps(self, has_written: bool) -> None:
+        budget = self._step_entries
+        budget = budget + budget // 4 + 1 if has_written else max(1, budget // 2)
+        self._step_entries = min(budget, limits.INDEX_STEP_ENTRIES)
+
+    def _read_rows(self, index: SqlIndex) -> None:
+        """Give the batch its next page of rows, after creating the index if it is new."""
+        if index not in self.tables:
+            with self._connection:
+                number = self._create(index)
+            self.tables[index], self.next_keys[index] = number, ""
+        batch = self._batches.setdefault(index, IndexBatch(self.next_keys[index] or ""))
+        if batch.is_closed or batch.waiting:
+            return
         sql = f'SELECT * FROM "{index.rows}" WHERE key >= ? ORDER BY key'
-        entries: list[bytes] = []
+        page: list[tuple[Any, TableEntry | None]] = []
         size, next_key = 0, None
         with closing(self.run(sql, (batch.next_key,))) as rows:
-            for count, row in enumerate(rows):
-                if _is_step_full(count, entries) or size > limits.PAGE_BYTES:
+            for row in rows:
+                if len(page) == limits.ROWS_PER_PAGE or size > limits.PAGE_BYTES:
                     next_key = row[0]
                     break
-                state = self.row(index.states, row[0]) if index.states else None
-                entries += index.index.entries(row[0], _decoded(row), state)
+                page.append((row, self.row(index.states, row[0]) if index.states else None))
                 size += len(row[1])
-        batch.add(entries, next_key)
-        self.built_entries += len(entries)
-        # With one entry for each row, sorting saves too little to be worth the memory.
-        if next_key is None or batch.size >= limits.INDEX_SORT_BYTES or not index.index.has_items:
-            batch.close()
+        batch.waiting += page
+        batch.next_key = next_key
 
-    def _write_some(self, index: SqlIndex, number: int, batch: IndexBatch) -> None:
-        """Write the next entries of a batch, and the current ones of some outdated rows."""
+    def _compute_entries(self, index: Index, batch: IndexBatch) -> None:
+        """Add the entries of some waiting rows. This needs no lock, so commits continue."""
         entries: list[bytes] = []
         count = 0
-        while batch.outdated and not _is_step_full(count, entries):
-            entries += index.entries_of(batch.outdated.pop(), self.row)
+        for row, state in batch.waiting:
+            if len(entries) >= self._step_entries:
+                break
+            entries += index.entries(row[0], _decoded(row), state)
             count += 1
-        entries += batch.take(limits.INDEX_STEP_ENTRIES)
-        self._insert(number, entries)
+        batch.add(entries)
+        del batch.waiting[:count]
+        self.built_entries += len(entries)
+        # With one entry for each row, sorting saves too little to be worth the memory.
+        is_full = batch.size >= limits.INDEX_SORT_BYTES or not index.has_items
+        if not batch.waiting and (is_full or batch.next_key is None):
+            batch.close()
+
+    def _write_entries(self, index: SqlIndex) -> None:
+        """Write the next entries of a batch, and the current ones of some outdated rows."""
+        batch = self._batches.pop(index, None)  # After a failure, it is collected again.
+        if batch is None:  # A commit has dropped the index.
+            return
+        entries: list[bytes] = []
+        for _ in range(limits.ROWS_PER_PAGE):
+            if not batch.outdated or len(entries) >= self._step_entries:
+                break
+            entries += index.entries_of(batch.outdated.pop(), self.row)
+        entries += batch.take(self._step_entries)
+        is_written = batch.is_drained and not batch.outdated
+        number = self.tables[index]
+        with self._connection:
+            self._insert(number, entries)
+            if is_written:
+                self.run(_ADVANCE, (batch.next_key, number))
+        if is_written:
+            self.next_keys[index] = batch.next_key
+        else:
+            self._batches[index] = batch
 
     def _create(self, index: SqlIndex) -> int:
         self.run(_CATALOG)
@@ -284,6 +315,7 @@ class IndexTables:
 
     def _drop(self, indexes: Collection[SqlIndex]) -> None:
         for index in indexes:
+            self._batches.pop(index, None)
             if index in self.tables:
                 self._remove(self.tables[index])
                 del self.tables[index], self.next_keys[index]
@@ -293,7 +325,6 @@ class IndexTables:
             self._invalid.remove(number)
 
     def _remove(self, number: int) -> None:
-        self._batches.pop(number, None)
         try:
             with self._connection:
                 self._unregister(number)
@@ -306,10 +337,6 @@ class IndexTables:
         for (trigger,) in self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall():
             self.run(f'DROP TRIGGER "{trigger}"')
         self.run("DELETE FROM soma_indexes WHERE id = ?", (number,))
-
-
-def _is_step_full(rows: int, entries: list[bytes]) -> bool:
-    return rows >= limits.ROWS_PER_PAGE or len(entries) >= limits.INDEX_STEP_ENTRIES
 
 
 def _decoded(row: tuple[Any, ...] | None) -> TableEntry | None:
