@@ -81,6 +81,8 @@ class Importer:
         """A line for each slot from which a mirroring import has deleted rows."""
         self.discarded: list[str] = []
         """A line for each table of jobs, runs or states that it has emptied."""
+        self.progress = ""
+        """What it is doing after the last row."""
         self._checksums: list[TableChecksum] = []
         self._groups: dict[str, LoadGroup] = {}
         self._last_ids = Counter[str]()
@@ -112,7 +114,16 @@ class Importer:
                 else:
                     reason = "because this node may not keep all its rows"
                     self._warn(f"{table.target} is not compared, {reason}")
-        self._send(ImportRequest("end"))
+        self._end()
+
+    def _end(self) -> None:
+        """End the import, and wait for the indexes that the node has postponed."""
+        response = self._send(ImportRequest("end"))
+        entries = 0
+        while response.indexed is not None:
+            entries += response.indexed
+            self.progress = f"building indexes: {entries:,} entries"
+            response = self._send(ImportRequest("index"))
 
     def _reject_remains(self) -> None:
         """Raise SomaError if a mirroring import would leave jobs, runs or states behind."""

@@ -43,6 +43,7 @@ from .imported_files import (
     release_files,
     with_ids,
 )
+from .postponed_indexes import PostponedIndexes
 from .rehearsal_remains import RehearsalRemains
 from .staged_changes import OUTAGES, STAGED, Deletion, StagedChanges, Write
 
@@ -53,7 +54,7 @@ _DIGEST_ROWS = 4 * limits.IMPORT_ROWS
 _OVERRIDE = "--defer-rules"
 _ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
 _StepName = (
-    Literal["begin", "store", "list", "digest", "advance", "end"]
+    Literal["begin", "store", "list", "digest", "advance", "end", "index"]
     | Literal["remains", "discard", "keys", "stage", "mirror", "files", "content"]
 )
 
@@ -81,6 +82,7 @@ class ImportRequest(msgspec.Struct):
     if their number is `after`. "keys" is "digest" with the keys of the rows. "remains" lists the
     jobs, runs and states, and "discard" also deletes them. "files" lists the files that
     the next "store" needs, and "content" adds a part to the one whose digest is `token`.
+    "index" continues the build of indexes that "end" has announced.
     """
 
     step: _StepName
@@ -116,6 +118,8 @@ class ImportResponse(msgspec.Struct):
     """A line for each table with jobs, runs or states."""
     lacking: list[str] = []
     """The digests of the files to send."""
+    indexed: int | None = None
+    """How many index entries the step has computed, if "index" has to follow."""
 
 
 async def import_rows(app: App, command: Command, log: Callable[[str], None]) -> Status:
@@ -133,6 +137,10 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
         step.describe()
         STAGED.pop(app, None)
         await release_files(app)
+        if request.step == "end" and PostponedIndexes(app).resume():
+            step.response.indexed = 0
+    elif request.step == "index":
+        step.response.indexed = await PostponedIndexes(app).build_some()
     elif request.step == "store":
         await step.store_all(rows)
     elif request.step == "files":
@@ -303,7 +311,10 @@ class _Step:
         """Commit a batch, with the files that were sent for it."""
         if (files := RECEIVING.get(self._app)) is not None:
             rows = [[(name, key, with_ids(x, files.ids)) for name, key, x in row] for row in rows]
+        targets = (self._targets.get(name) for row in rows for name, _, _ in row)
+        tables = (target.table.name for target in targets if isinstance(target, Slot))
         try:
+            PostponedIndexes(self._app).postpone(tables)
             for start in range(0, len(rows), limits.IMPORT_ROWS):
                 await self.store(rows[start : start + limits.IMPORT_ROWS], start)
         finally:

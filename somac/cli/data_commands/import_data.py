@@ -64,6 +64,11 @@ def _record_file(node: NodeEndpoint, program: str | None) -> Path | None:
     return path if path.is_file() else None
 
 
+def _progress(importer: Importer, bulk: BulkLoad) -> str:
+    rows = f"{importer.counts.total():,} rows, {importer.counts['rejected']:,} rejected"
+    return importer.progress or bulk.progress or rows
+
+
 def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: Path | None) -> int:
     importer, verb = None, "would import" if program else "imported"
     try:
@@ -71,9 +76,7 @@ def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: P
             bulk = BulkLoad(call, _report)
             importer = Importer(options, partial(_send, call), _report, None if program else bulk)
             counts = importer.counts
-            with progress(
-                lambda: bulk.progress or f"{counts.total():,} rows, {counts['rejected']:,} rejected"
-            ):
+            with progress(partial(_progress, importer, bulk)):
                 importer.run()
     except (SomaError, OSError, ValueError) as error:
         print_error(_shown(reason_of(error)))

@@ -725,6 +725,9 @@ INDEX_PAUSE_SECONDS = 1.0
 INDEX_STEP_ENTRIES = 5_000
 """The entries after which a step of an index build takes no further row."""
 
+INDEX_POSTPONEMENT_MS = 60_000
+"""How long after the last batch of an unfinished import a node builds its indexes of words."""
+
 INDEX_SORT_BYTES = 16 * 1024 * 1024
 """The entries that the build of an index in SQLite collects, to write them in their order."""
 

@@ -17,8 +17,8 @@ from tests.backends.postgres.sharded_nodes import compiled
 
 
 class Service:
-    def __init__(self, source, edition="2028", data=None):
-        self.app = App(compiled(source, edition), StandaloneEngine(data))
+    def __init__(self, source, edition="2028", data=None, **engine):
+        self.app = App(compiled(source, edition), StandaloneEngine(data, **engine))
         self.lines = []
 
     def __call__(self, handler, *args):
@@ -33,6 +33,7 @@ class Service:
         importer = Importer(ImportOptions(str(source), **options), send, self.lines.append)
         importer.run()
         self.comparisons = importer.comparisons
+        self.progress = importer.progress
         return tuple(importer.counts[name] for name in ("stored", "unchanged", "rejected"))
 
     def export(self, path, form):

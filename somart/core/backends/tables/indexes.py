@@ -12,6 +12,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from ...base import limits
 from ...errors import SomaError
+from ...model.query import is_searched
 from ...model.slot_properties import SlotRules
 from ...storage.index_entries import ChangedEntries, SortedEntries
 from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
@@ -89,6 +90,8 @@ Hosted = TypeVar("Hosted", bound=IndexedTable, contravariant=True)
 class IndexHost(Protocol[Hosted]):
     """The engine that owns a table."""
 
+    clock: Callable[[], int]
+
     def index_storage(self) -> IndexStorage | None:
         """Return None without a database."""
 
@@ -133,6 +136,7 @@ class TableIndex(Generic[Indexed]):
         self.index, self.table, self.machine = index, table, machine
         self._host = host
         self._rows_built_in_memory = 0
+        self._postponed_until = 0
         self._sources = (table,) if machine is None else (table, machine)
         self.reset()
         for source in self._sources:
@@ -179,10 +183,25 @@ class TableIndex(Generic[Indexed]):
 
     # --- building ---------------------------------------------------------------------------------
 
+    @property
+    def has_words(self) -> bool:
+        return any(is_searched(str(column.spec)) for column in self.index.columns)
+
+    def postpone(self, milliseconds: int) -> None:
+        """Store no entries for a while. Queries scan meanwhile, unless the table is in memory."""
+        self._postponed_until = self._host.clock() + milliseconds
+
+    def resume(self) -> None:
+        self._postponed_until = 0
+
+    @property
+    def is_postponed(self) -> bool:
+        return self._postponed_until > 0 and self._host.clock() < self._postponed_until
+
     def stored(self) -> StoredIndex | None:
-        """Return its stored form, unless the table is known to fit in memory or is encrypted."""
+        """Return its stored form, unless it is postponed, encrypted or known to fit in memory."""
         table, machine = self.table, self.machine
-        if table.resident and not table.loading:
+        if (table.resident and not table.loading) or self.is_postponed:
             return None
         if self._stored is None and all(
             one.stored_rows is not None and not one.rules.encrypted for one in self._sources

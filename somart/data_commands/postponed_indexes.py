@@ -1,0 +1,64 @@
+"""Lets an import in ordinary transactions build the embedded indexes of words once, at its end.
+
+The words of one batch are spread over the whole index, so each commit would rewrite most of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..core.backends.sqlite.engine import StandaloneEngine
+from ..core.base import limits
+from ..core.storage.hints import yield_to_requests
+
+if TYPE_CHECKING:
+    from ..core.backends.tables.indexes import TableIndex
+    from ..core.backends.tables.table import Table
+    from ..core.executor.app import App
+
+
+class PostponedIndexes:
+    """The indexes of words on this node. With PostgreSQL it has none."""
+
+    def __init__(self, app: App) -> None:
+        engine = getattr(app.engine, "local", app.engine)
+        self._engine = engine if isinstance(engine, StandaloneEngine) else None
+        self._indexes: list[TableIndex[Table]] = []
+        for table in self._engine.tables if self._engine else ():
+            indexes = (table.indexes or {}).values()
+            self._indexes += (index for index in indexes if index.has_words)
+
+    def postpone(self, tables: Iterable[str]) -> None:
+        """Postpone the indexes of tables that are nearly empty, so that no user relies on them.
+
+        Each batch renews that, so the node builds them by itself if the importer dies.
+        """
+        names = set(tables)
+        for index in self._indexes:
+            if index.table.name in names:
+                index.table.ready()
+                if index.is_postponed or index.table.total() < limits.IMPORT_ROWS:
+                    index.postpone(limits.INDEX_POSTPONEMENT_MS)
+
+    def resume(self) -> bool:
+        """End all postponements, and return whether one of these indexes needs a build."""
+        postponed = [index for index in self._indexes if index.is_postponed]
+        for index in postponed:
+            index.resume()
+        return any(index.stored() is not None for index in postponed)
+
+    async def build_some(self) -> int | None:
+        """Build for a while. Return the number of new entries, or None at the end."""
+        storage = self._engine.index_storage() if self._engine else None
+        if storage is None:
+            return None
+        before = storage.built_entries
+        deadline = trio.current_time() + limits.BULK_STEP_SECONDS
+        while any(index.build_some() for index in self._indexes):
+            if trio.current_time() >= deadline:
+                return storage.built_entries - before
+            await yield_to_requests()
+        return None
