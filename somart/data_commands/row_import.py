@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import msgspec
 import trio
 
+from ..core.backends.sqlite.postponed_indexes import PostponedIndexes
 from ..core.base import limits
 from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, call_scope
@@ -43,7 +44,6 @@ from .imported_files import (
     release_files,
     with_ids,
 )
-from .postponed_indexes import PostponedIndexes
 from .rehearsal_remains import RehearsalRemains
 from .staged_changes import OUTAGES, STAGED, Deletion, StagedChanges, Write
 
@@ -137,10 +137,10 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
         step.describe()
         STAGED.pop(app, None)
         await release_files(app)
-        if request.step == "end" and PostponedIndexes(app).resume():
+        if request.step == "end" and PostponedIndexes(app.engine).resume():
             step.response.indexed = 0
     elif request.step == "index":
-        step.response.indexed = await PostponedIndexes(app).build_some()
+        step.response.indexed = await PostponedIndexes(app.engine).build_some()
     elif request.step == "store":
         await step.store_all(rows)
     elif request.step == "files":
@@ -314,7 +314,7 @@ class _Step:
         targets = (self._targets.get(name) for row in rows for name, _, _ in row)
         tables = (target.table.name for target in targets if isinstance(target, Slot))
         try:
-            PostponedIndexes(self._app).postpone(tables)
+            PostponedIndexes(self._app.engine).postpone(tables)
             for start in range(0, len(rows), limits.IMPORT_ROWS):
                 await self.store(rows[start : start + limits.IMPORT_ROWS], start)
         finally:

@@ -6,25 +6,21 @@ The words of one batch are spread over the whole index, so each commit would rew
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 import trio
 
-from ..core.backends.sqlite.engine import StandaloneEngine
-from ..core.base import limits
-from ..core.storage.hints import yield_to_requests
-
-if TYPE_CHECKING:
-    from ..core.backends.tables.indexes import TableIndex
-    from ..core.backends.tables.table import Table
-    from ..core.executor.app import App
+from ...base import limits
+from ...storage.hints import yield_to_requests
+from ..tables.indexes import TableIndex
+from ..tables.table import Table
+from .engine import StandaloneEngine
 
 
 class PostponedIndexes:
     """The indexes of words on this node. With PostgreSQL it has none."""
 
-    def __init__(self, app: App) -> None:
-        engine = getattr(app.engine, "local", app.engine)
+    def __init__(self, store: object) -> None:
+        engine = getattr(store, "local", store)
         self._engine = engine if isinstance(engine, StandaloneEngine) else None
         self._indexes: list[TableIndex[Table]] = []
         for table in self._engine.tables if self._engine else ():
