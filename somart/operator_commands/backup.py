@@ -191,8 +191,14 @@ def _write_all(file: int, data: bytes) -> None:
         view = view[os.write(file, view) :]
 
 
+def _load_index_functions() -> None:
+    """Let indexes call builtins, which in a node the program has imported."""
+    from ..core import std  # noqa: F401
+
+
 def restore_data(file: str, data: str) -> int:
     """Restore a backup into a new data directory. Return the exit code."""
+    _load_index_functions()
     path, status = Path(file), _Progress(_VERIFYING)
     verifying, writing = status.meter(_VERIFYING, path), status.meter("restoring", path)
     try:
@@ -221,6 +227,7 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None, pr
     """Restore a backup into an unused database. Return the exit code."""
     from ..core.node.options import key_file_of
 
+    _load_index_functions()
     try:
         postgres = parts.load("postgres", "operator_entry")
         path, status = Path(file), _Progress(_VERIFYING)
