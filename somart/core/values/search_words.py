@@ -9,7 +9,8 @@ last character, so that every character begins an entry:
 from __future__ import annotations
 
 import re
-from itertools import groupby
+from collections.abc import Iterator
+from itertools import groupby, pairwise
 
 from ..base import limits
 from ..errors import invalid_value
@@ -20,6 +21,9 @@ from .value_types import Value
 
 _JOINER = re.compile("[-'\u2010\u2011\u2019]")
 """The hyphens and apostrophes within words such as `e-mail` and `O'Brien`."""
+_APOSTROPHE = re.compile("['\u2019]")
+_LIST_SEPARATOR = re.compile(r"[;\u3001\u3002\uff0c\uff1b]|(?<!\d),|,(?!\d)")
+"""Separates the terms of a query as a space does. The comma in `1,000` does not."""
 _NO_WORD = "?"
 """Stands for a query of symbols alone. No word begins with it."""
 _LONGEST_RANKED_FIELD = 1_000
@@ -92,11 +96,10 @@ class TextSearch:
                 f" but this one has {len(query)}"
             )
         words = folded_words(query or "")
-        terms = (query or "").split()
-        self.is_blank = not terms
-        if terms and not words:
+        self.is_blank = not (query or "").strip()
+        if not (self.is_blank or words):
             words = [_NO_WORD]
-        self._sequences = _sequences(terms)
+        self._sequences = _sequences(query or "")
         # The index has no positions, neither of words nor of the pairs in a longer run.
         self.is_exact = not (self._sequences or any(is_unspaced(x) and len(x) > 2 for x in words))
         self.items: list[str] = []
@@ -147,12 +150,27 @@ class TextSearch:
         return score * _LONGEST_RANKED_FIELD - min(best.count(" "), _LONGEST_RANKED_FIELD - 1)
 
 
-def _sequences(terms: list[str]) -> list[str]:
+def _terms(query: str) -> Iterator[list[str]]:
+    """Yield the words that are typed together.
+
+    Nobody types a space at a change of script, as in `PDF変換`. The digits of `3月4日` are joined.
+    """
+    for words in map(folded_words, _LIST_SEPARATOR.sub(" ", query).split()):
+        start = 0
+        for position, (left, right) in enumerate(pairwise(words), 1):
+            if is_unspaced(left) != is_unspaced(right) and not (left.isdigit() or right.isdigit()):
+                yield words[start:position]
+                start = position
+        if words:
+            yield words[start:]
+
+
+def _sequences(query: str) -> list[str]:
     """Return what `_lines` must contain for the terms of a query that have several words.
 
-    ["2027-03-04", "due", "ann@exa"]   →   [" 2027 03 04 ", " ann exa"]
+    "2027-03-04 due ann@exa"   →   [" 2027 03 04 ", " ann exa"]
     """
-    words_by_term = [words for words in map(folded_words, terms) if words]
+    words_by_term = list(_terms(query))
     sequences = []
     for position, words in enumerate(words_by_term, 1):
         if len(words) > 1:
@@ -163,8 +181,10 @@ def _sequences(terms: list[str]) -> list[str]:
 
 
 def _lines(values: list[Value]) -> str:
-    """Return a line of words for each String, with its joiners and without them."""
-    forms = {form for text in _texts(values) for form in (text, _JOINER.sub("", text))}
+    """Return lines of words for each String: as it is, without apostrophes and without joiners."""
+    forms: set[str] = set()
+    for text in _texts(values):
+        forms |= {text, _APOSTROPHE.sub("", text), _JOINER.sub("", text)}
     return "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
 
 
