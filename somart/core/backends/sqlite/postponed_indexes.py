@@ -23,7 +23,8 @@ class PostponedIndexes:
         engine = getattr(store, "local", store)
         self._engine = engine if isinstance(engine, StandaloneEngine) else None
         self._indexes: list[TableIndex[Table]] = []
-        for table in self._engine.tables if self._engine else ():
+        tables = self._engine.tables if self._engine else ()
+        for table in tables:
             indexes = (table.indexes or {}).values()
             self._indexes += (index for index in indexes if index.has_words)
 
