@@ -1,5 +1,6 @@
 """How much a commit, a step of a build and a restore write to the indexes on PostgreSQL."""
 
+import subprocess
 from contextlib import asynccontextmanager
 from functools import partial
 
@@ -14,6 +15,7 @@ from somart.postgres import operator_entry
 from somart.postgres.store.administration import index_maintenance
 from somart.postgres.store.connections.connection import Connection
 from tests.backends.postgres.shop_nodes import node, run, sql
+from tests.support.commands import python_module
 
 pytestmark = pytest.mark.slow
 
@@ -212,3 +214,23 @@ def test_a_restore_builds_the_indexes_that_it_knows(database_url):
             assert_exact(database_url, shop)
 
     run(test)
+
+
+def test_the_restore_command_builds_an_index_that_calls_a_builtin(database_url, tmp_path):
+    by_name = "on names() { notes.values |> sort_by(n => collation_key(n.body)) |> take(3) }"
+    backup = tmp_path / "backup"
+
+    async def back_up():
+        async with notes_node(database_url, NOTES + by_name) as shop:
+            await shop("put", "k", "Ann")
+        with backup.open("wb") as file:
+            operator_entry.write_backup(DatabaseUrl(database_url), None, "test", file.write)
+
+    run(back_up)
+    (entry,) = sql(database_url, "select substr(entry, 9) from soma.entries")
+    with psycopg.connect(database_url) as connection:
+        connection.execute("drop schema soma, soma_views cascade")
+    # A forked process would have the builtins loaded already.
+    restore = [*python_module("somac"), "restore", backup, "--database", database_url]
+    subprocess.run(restore, check=True, timeout=120)
+    assert sql(database_url, "select substr(entry, 9) from soma.entries") == [entry]
