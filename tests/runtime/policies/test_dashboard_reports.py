@@ -207,7 +207,10 @@ def test_postgres_sends_only_the_first_groups_unless_rows_lack_entries(backend, 
     trio.run(main, expected())
 
 
-def test_hidden_rows_change_no_result_and_no_error():
+@pytest.mark.parametrize("is_indexed", [True, False])
+def test_hidden_rows_change_no_result_and_no_error(is_indexed, monkeypatch):
+    if not is_indexed:
+        monkeypatch.setattr(TableIndex, "build_some", lambda _: False)
     visible = [
         [[key, row] for key, row in slot if row["org"] == 1 and row.get("country") != "XX"]
         for slot in rows()

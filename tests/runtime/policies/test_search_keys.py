@@ -134,6 +134,13 @@ def write(table, key, entry):
     CURRENT.get().write(table, key, entry)
 
 
+async def expire_some(app):
+    rows = notes()
+    for key in EXPIRED:
+        expired = TableEntry(rows[key][1], 1, 2)
+        await app.run(app.A, False, write, [app.A.notes.table, str(key), expired])
+
+
 @pytest.fixture(autouse=True)
 def _small_limits(monkeypatch):
     """Let a few rows reach the ways of reading both rare and common words."""
@@ -151,12 +158,9 @@ def _small_limits(monkeypatch):
 async def filled(backend):
     source = PROGRAM.replace("SCALE(notes)", "SCALE()") if backend.name == "postgres" else PROGRAM
     async with backend.deploy(source, "2028") as version:
-        app, rows = version.app, notes()
-        await app.invoke("A", "fill", [rows], caller=SYSTEM)
-        for key in EXPIRED:
-            expired = TableEntry(rows[key][1], 1, 2)
-            await app.run(app.A, False, write, [app.A.notes.table, str(key), expired])
-        yield app
+        await version.app.invoke("A", "fill", [notes()], caller=SYSTEM)
+        await expire_some(version.app)
+        yield version.app
 
 
 async def planned(backend, names, prepare=lambda: None):
@@ -214,8 +218,13 @@ def test_the_law_finds_planted_faults(backend, fault, monkeypatch):
     assert trio.run(planned, backend, fault[:1]) != wanted
 
 
-def test_hidden_rows_change_no_result_and_no_error():
+@pytest.mark.parametrize("is_indexed", [True, False])
+def test_hidden_rows_change_no_result_and_no_error(is_indexed, monkeypatch):
+    if not is_indexed:
+        monkeypatch.setattr(TableIndex, "build_some", lambda _: False)
+
     async def of_notes(app):
+        await expire_some(app)
         names = [name for name in HANDLERS if name != "guarded"]
         return [await outcome(app, *call) for call in product(names, CALLS[:4])]
 
