@@ -67,7 +67,7 @@ def test_the_entries_are_written_in_their_order_before_the_import_ends(notes, mo
     assert not index_mismatches(notes.app.engine)
 
 
-def test_a_slot_with_many_rows_keeps_its_index(notes):
+def test_a_slot_with_rows_keeps_its_index(notes):
     notes.add(range(1, 21))
     notes.complete.clear()
     notes.add(range(21, 41))
@@ -85,3 +85,15 @@ def test_the_node_builds_the_index_if_the_importer_dies(notes, monkeypatch):
     finish_indexes(notes.app.engine)
     assert notes.index.complete
     assert not index_mismatches(notes.app.engine)
+
+
+def test_an_import_waits_for_an_index_whose_postponement_has_expired(notes, monkeypatch):
+    end = Importer._end
+
+    def end_late(importer):
+        notes.now += limits.INDEX_POSTPONEMENT_MS
+        end(importer)
+
+    monkeypatch.setattr(Importer, "_end", end_late)
+    notes.add(range(1, 21))
+    assert notes.index.complete

@@ -206,14 +206,14 @@ class IndexTables:
 
     def build_step(self, index: SqlIndex) -> bool:
         """Take the next step of a build, and return whether it succeeded."""
-        is_done = self.change(lambda: self._read_rows(index))
-        if is_done and (batch := self._batches.get(index)) is not None:
+        succeeded = self.change(lambda: self._read_rows(index))
+        if succeeded and (batch := self._batches.get(index)) is not None:
             if not batch.is_closed:
                 self._compute_entries(index.index, batch)
             if batch.is_closed:
-                is_done = self.change(lambda: self._write_entries(index))
-                self._resize_steps(is_done)
-        return is_done
+                succeeded = self.change(lambda: self._write_entries(index))
+                self._resize_steps(succeeded)
+        return succeeded
 
     def _resize_steps(self, has_written: bool) -> None:
         budget = self._step_entries

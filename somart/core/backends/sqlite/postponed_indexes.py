@@ -29,7 +29,7 @@ class PostponedIndexes:
             self._indexes += (index for index in indexes if index.has_words)
 
     def postpone(self, tables: Iterable[str]) -> None:
-        """Postpone the indexes of tables that are nearly empty, so that no user relies on them.
+        """Postpone the indexes of empty tables, on which no user relies yet.
 
         Each batch renews that, so the node builds them by itself if the importer dies.
         """
@@ -37,15 +37,15 @@ class PostponedIndexes:
         for index in self._indexes:
             if index.table.name in names:
                 index.table.ready()
-                if index.is_postponed or index.table.total() < limits.IMPORT_ROWS:
+                if index.is_postponed or not index.table.total():
                     index.postpone(limits.INDEX_POSTPONEMENT_MS)
 
     def resume(self) -> bool:
-        """End all postponements, and return whether one of these indexes needs a build."""
-        postponed = [index for index in self._indexes if index.is_postponed]
-        for index in postponed:
+        """End all postponements, and return whether a stored index needs a build."""
+        for index in self._indexes:
             index.resume()
-        return any(index.stored() is not None for index in postponed)
+        stored = (index.stored() for index in self._indexes if not index.table.resident)
+        return any(index is not None and not index.complete for index in stored)
 
     async def build_some(self) -> int | None:
         """Build for a while. Return the number of new entries, or None at the end."""
