@@ -22,8 +22,11 @@ from .value_types import Value
 _JOINER = re.compile("[-'\u2010\u2011\u2019]")
 """The hyphens and apostrophes within words such as `e-mail` and `O'Brien`."""
 _APOSTROPHE = re.compile("['\u2019]")
-_LIST_SEPARATOR = re.compile(r"[;\u3001\u3002\uff0c\uff1b]|(?<!\d),|,(?!\d)")
+_LIST_SEPARATOR = re.compile(
+    r"[;\u060c\u061b\u3001\u3002\uff1b\uff64]|(?<!\d)[,\uff0c]|[,\uff0c](?!\d)"
+)
 """Separates the terms of a query as a space does. The comma in `1,000` does not."""
+_BETWEEN_NUMBERS = re.compile(r"(?<=\d )[^\s\d]{1,2} (?=\d)")
 _NO_WORD = "?"
 """Stands for a query of symbols alone. No word begins with it."""
 _LONGEST_RANKED_FIELD = 1_000
@@ -153,12 +156,15 @@ class TextSearch:
 def _terms(query: str) -> Iterator[list[str]]:
     """Yield the words that are typed together.
 
-    Nobody types a space at a change of script, as in `PDF変換`. The digits of `3月4日` are joined.
+    In a script without spaces, their absence means nothing, as in `PDF変換`. There, only numbers
+    with their units belong together, as in `3月4日`.
     """
     for words in map(folded_words, _LIST_SEPARATOR.sub(" ", query).split()):
         start = 0
         for position, (left, right) in enumerate(pairwise(words), 1):
-            if is_unspaced(left) != is_unspaced(right) and not (left.isdigit() or right.isdigit()):
+            is_unit = left.isdigit() and len(right) == 1
+            follows_unit = position - start > 1 and right.isdigit()
+            if (is_unspaced(left) or is_unspaced(right)) and not (is_unit or follows_unit):
                 yield words[start:position]
                 start = position
         if words:
@@ -181,11 +187,17 @@ def _sequences(query: str) -> list[str]:
 
 
 def _lines(values: list[Value]) -> str:
-    """Return lines of words for each String: as it is, without apostrophes and without joiners."""
+    """Return lines of words for each String: as it is, and without what people may omit."""
     forms: set[str] = set()
     for text in _texts(values):
         forms |= {text, _APOSTROPHE.sub("", text), _JOINER.sub("", text)}
-    return "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
+    lines = "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
+    return lines if lines.isascii() else f"{lines}\n{_BETWEEN_NUMBERS.sub(_without_unit, lines)}"
+
+
+def _without_unit(word: re.Match[str]) -> str:
+    """Let `3/4` find `3月4日`."""
+    return "" if is_unspaced(word[0]) else word[0]
 
 
 def _spaced(value: Value) -> str:
