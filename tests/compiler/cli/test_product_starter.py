@@ -181,7 +181,7 @@ def correct_a_note(product):
     submit(olga, "Save", {"title": ""})
     olga.get_by_text("Nothing was changed.").wait_for()
     submit(olga, "Save", {"title": "Corrected", "author": ANN})
-    olga.get_by_text("a note keeps its organisation and author").wait_for()
+    olga.get_by_text("a note keeps its author").wait_for()
     submit(olga, "Save", {"author": BOB})
     olga.get_by_text(f"{OLGA} changed the row").wait_for()
     assert f"{MARKUP} → Corrected" in olga.get_by_role("region", name="History").inner_text()
