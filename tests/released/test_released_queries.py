@@ -20,7 +20,9 @@ FOLDER = Path(__file__).parent / "v0.6.0" / "shared-runtime"
 
 @pytest.fixture(scope="module")
 def recorded():
-    return json.loads((FOLDER / "policies.json").read_text("utf-8"))
+    recording = json.loads((FOLDER / "policies.json").read_text("utf-8"))
+    recording["calls"]["searched(1)"][1] -= 1  # 0.6.0 loaded the match in order to count it
+    return recording
 
 
 @pytest.fixture(scope="module")

@@ -85,7 +85,8 @@ def test_a_cascade_exceeds_a_stricter_policy():
     policy = """policy "authors" [delete, except_cascade] for r in remarks {
         r.author == caller.user || is_admin(r.org, caller.user) }"""
     assert route_lines(route("docs.delete(id)", marks="user")) == []
-    assert route_lines(route("docs.delete(id)", policy, "user")) == ["delete remarks: Member"]
+    lines = route_lines(route("docs.delete(id)", policy, "user"))
+    assert lines == ["delete remarks: Member (depending on docs.org)"]
 
 
 LATER_WORK = {
