@@ -64,6 +64,10 @@ def _machinery(app: App) -> Iterator[MetricFamily]:
     yield MetricFamily("soma_disk_full", GAUGE, text, [MetricSample(app.engine.is_disk_full())])
     text = "Background loops of this node that keep failing."
     yield MetricFamily("soma_failing_loops", GAUGE, text, [MetricSample(len(app.loops.failing()))])
+    if app.migrations is not None:
+        text = "Migrations that have stopped at a row or a rule."
+        stopped = sum(status["phase"] == "failed" for status in app.migrations.status.values())
+        yield MetricFamily("soma_stopped_migrations", GAUGE, text, [MetricSample(stopped)])
 
 
 def _stored_data(app: App, hints: Reader) -> list[MetricFamily]:
