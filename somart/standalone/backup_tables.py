@@ -210,6 +210,9 @@ def build_indexes(database: Database, header: Mapping[str, Any], report: Report)
     for name, index in restorable_indexes(header):
         rows = database.rows_of(Table(name, _DURABLE))
         if index.has_items and isinstance(rows, SqlRows) and rows.more_than(limits.ROWS_PER_TURN):
-            stored = database.index_storage().index(index, rows, None)
+            states = database.rows_of(Table(index.machine, _DURABLE))
+            if not isinstance(states, SqlRows | None) or (index.machine and states is None):
+                continue
+            stored = database.index_storage().index(index, rows, states)
             while stored.build_some():
                 report(indexing_progress(name, stored.file.built_entries))

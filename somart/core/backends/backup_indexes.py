@@ -9,15 +9,14 @@ from ..storage.indexes import Index, index_of
 
 
 def restorable_indexes(header: Mapping[str, Any]) -> Iterator[tuple[str, Index]]:
-    """Yield the indexes that depend on one table alone, with its name. Nodes build the others."""
+    """Yield the indexes that this version can compute, each with the name of its table."""
     for table, *_ in header["tables"]:
         for text in header.get("indexes", {}).get(table, ()):
             try:
                 index = index_of(text)
             except ValueError:  # it is of another version, or has other rules for a time zone
                 continue
-            if not index.machine:
-                yield table, index
+            yield table, index
 
 
 def indexing_progress(table: str, entries: int) -> str:

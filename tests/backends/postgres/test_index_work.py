@@ -216,6 +216,35 @@ def test_a_restore_builds_the_indexes_that_it_knows(database_url):
     run(test)
 
 
+def test_a_restore_builds_an_index_on_states(database_url):
+    program = NOTES + """
+        state review { initial: draft  draft -> published }
+        on publish(key: String) { transition(key, "published") }
+        on drafts() { notes.keys |> filter(key => get_status(key) == "draft") }"""
+    url = DatabaseUrl(database_url)
+    entries = "select substr(entry, 9) from soma.entries order by 1"
+    chunks = []
+
+    async def test():
+        async with notes_node(database_url, program) as shop:
+            for key in "abc":
+                await shop("put", key, "")
+            await shop("publish", "a")
+        operator_entry.write_backup(url, None, "test", chunks.append)
+        before = sql(database_url, entries)
+        assert (b"0published\0\xfea",) in before
+        with psycopg.connect(database_url) as connection:
+            connection.execute("drop schema soma, soma_views cascade")
+        backup = BackupReader(b"".join(chunks).splitlines(keepends=True), "backup")
+        operator_entry.restore(url, backup.header, lambda: backup, None, print)
+        assert sql(database_url, entries) == before
+        async with notes_node(database_url, program) as shop:
+            await shop("publish", "b")
+            assert await shop("drafts") == ["c"]
+
+    run(test)
+
+
 def test_the_restore_command_builds_an_index_that_calls_a_builtin(database_url, tmp_path):
     by_name = "on names() { notes.values |> sort_by(n => collation_key(n.body)) |> take(3) }"
     backup = tmp_path / "backup"

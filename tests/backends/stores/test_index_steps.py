@@ -81,6 +81,7 @@ def test_writes_between_steps_leave_exact_entries(folder, monkeypatch, steps, so
         index_after(app, steps)
         for key in "k0", "k0b", "k4", "k7", "k9":
             app.call("Shop", "put", (key, "a i new"))
+        app.call("Shop", "put", ("k0", "a old"))
         app.call("Shop", "remove", ("k5",))
         with monkeypatch.context() as patch:
             patch.setattr(app.engine.database, "_commit", fail)
@@ -120,6 +121,22 @@ def test_a_commit_can_change_a_row_while_a_step_computes_its_entries(folder, mon
         monkeypatch.setattr(Index, "entries", write_meanwhile)
         assert_exact(app)
         assert app.call("Shop", "hits", ("new",)) == 1
+
+
+def test_no_step_computes_entries_under_the_lock_after_an_edit(folder, monkeypatch):
+    entries = Index.entries
+    locked = set()
+
+    def record(*args):
+        locked.add(app.engine.database._lock.locked())
+        return entries(*args)
+
+    with opened(folder) as app:
+        index_after(app, 1)
+        app.call("Shop", "put", ("k0", "a new"))
+        monkeypatch.setattr(Index, "entries", record)
+        finish_indexes(app.engine)
+        assert locked == {False}
 
 
 def test_a_restart_collects_a_partly_written_batch_again(folder):

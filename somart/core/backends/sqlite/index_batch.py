@@ -7,21 +7,20 @@ its pages in every step.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from heapq import merge
 from io import BytesIO
 from itertools import islice
 from typing import Any
 
-from ...storage.indexes import key_of, keys_of
+from ...storage.indexes import key_of
 
 
 class IndexBatch:
     """The entries of the rows from `first_key` up to `next_key`, or to the end if that is None.
 
-    It collects them until it is closed, and then hands them out until it `is_drained`. It omits
-    the rows that have lost an entry meanwhile, and lists them as `outdated`. The last rows of its
-    range are `waiting`, each with its state, until their entries are computed.
+    It collects them until it is closed, and then hands them out until it `is_drained`. The last
+    rows of its range are `waiting`, each with its state, until their entries are computed.
     """
 
     def __init__(self, first_key: str) -> None:
@@ -31,8 +30,6 @@ class IndexBatch:
         self.size = 0
         self.is_closed = False
         self.is_drained = False
-        self.outdated: list[str] = []
-        self._omitted: set[str] = set()
         self._runs: list[Iterator[bytes]] = []
         self._merged: Iterator[bytes] = iter(())
 
@@ -48,17 +45,13 @@ class IndexBatch:
         self._merged = merge(*self._runs)
         self.is_closed = True
 
-    def note_removed(self, entries: Iterable[bytes]) -> None:
-        """Omit the rows from which a commit removes entries. That commit may still fail."""
-        for key in sorted(set(keys_of(entries)) - self._omitted):
-            if self.first_key <= key and (self.next_key is None or key < self.next_key):
-                self._omitted.add(key)
-                self.outdated.append(key)
+    def covers(self, entry: bytes) -> bool:
+        """Return whether it has read the row of an entry."""
+        key = key_of(entry)
+        return self.first_key <= key and (self.next_key is None or key < self.next_key)
 
     def take(self, most: int) -> list[bytes]:
         """Remove and return the lowest entries."""
         entries = list(islice(self._merged, most))
         self.is_drained = len(entries) < most
-        if self._omitted:
-            return [entry for entry in entries if key_of(entry) not in self._omitted]
         return entries

@@ -42,10 +42,14 @@ CREATE TABLE IF NOT EXISTS soma_indexes(
     id INTEGER PRIMARY KEY AUTOINCREMENT, definition, tbl, states, format, next_key);
 CREATE TEMP TRIGGER IF NOT EXISTS soma_maintained BEFORE UPDATE OF format ON main.soma_indexes
     WHEN OLD.format IN ('{_FORMAT}', '{_COMPUTED_FORMAT}') BEGIN SELECT RAISE(IGNORE); END;
+CREATE TEMP TABLE IF NOT EXISTS soma_removed(id, entry, PRIMARY KEY (id, entry)) WITHOUT ROWID;
 """
+"""`soma_removed` has the entries that commits have removed since a build read their rows.
+Being a table, it is rolled back with a commit that fails."""
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 _TRIGGERS = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB ?"
 _ADVANCE = "UPDATE soma_indexes SET next_key = ? WHERE id = ?"
+_REMOVED = "SELECT entry FROM soma_removed WHERE id = ? AND entry BETWEEN ? AND ?"
 _UNREADABLE = TableEntry(b"")
 """Stands for a corrupt or encrypted row. It has no fields, so it makes queries scan."""
 
@@ -176,7 +180,8 @@ class IndexTables:
                 self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
                 self._insert(number, after - before)
                 if index in self._batches:
-                    self._batches[index].note_removed(before - after)
+                    removed = list(filter(self._batches[index].covers, before - after))
+                    self._write(f"INSERT OR IGNORE INTO soma_removed VALUES ({number}, ?)", removed)
             except apsw.CorruptError:
                 self._damaged.add(index)
                 raise
@@ -260,23 +265,20 @@ class IndexTables:
             batch.close()
 
     def _write_entries(self, index: SqlIndex) -> None:
-        """Write the next entries of a batch, and the current ones of some outdated rows."""
+        """Write the next entries of a batch, except for those that commits have removed."""
         batch = self._batches.pop(index, None)  # After a failure, it is collected again.
         if batch is None:  # A commit has dropped the index.
             return
-        entries: list[bytes] = []
-        for _ in range(limits.ROWS_PER_PAGE):
-            if not batch.outdated or len(entries) >= self._step_entries:
-                break
-            entries += index.entries_of(batch.outdated.pop(), self.row)
-        entries += batch.take(self._step_entries)
-        is_written = batch.is_drained and not batch.outdated
+        entries = batch.take(self._step_entries)
         number = self.tables[index]
         with self._connection:
-            self._insert(number, entries)
-            if is_written:
+            if entries:  # A commit that brings a removed entry back writes it itself.
+                removed = set(self.run(_REMOVED, (number, entries[0], entries[-1])))
+                self._insert(number, [entry for entry in entries if (entry,) not in removed])
+            if batch.is_drained:
                 self.run(_ADVANCE, (batch.next_key, number))
-        if is_written:
+                self.run("DELETE FROM soma_removed WHERE id = ?", (number,))
+        if batch.is_drained:
             self.next_keys[index] = batch.next_key
         else:
             self._batches[index] = batch

@@ -13,6 +13,7 @@ from ....core.backends.backup_indexes import indexing_progress, restorable_index
 from ....core.errors import SomaError
 from ....core.model.slot_properties import SlotRules
 from ....core.storage.indexes import Index
+from ....core.storage.rows import TableEntry
 from ..connections.connection import Blocking
 from ..layout.table import PostgresTable
 from .bulk_loader import copy_entries
@@ -23,7 +24,9 @@ _DROP_TREES = """alter table soma.entries drop constraint entries_pkey;
     drop index soma.entries_owner_idx"""
 _CREATE_TREES = """alter table soma.entries add primary key (entry);
     create index on soma.entries (owner)"""
-_REGISTER = "insert into soma.indexes (id, table_id, definition) values (%s, %s, %s)"
+_REGISTER = """insert into soma.indexes (id, table_id, definition, machine_id, initial)
+    values (%s, %s, %s, %s, %s)"""
+_STATES = "select key, value from soma.rows where table_id = $1 and key = any($2)"
 
 
 def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Report) -> None:
@@ -32,28 +35,37 @@ def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Repor
     connection.execute(_DROP_TREES)
     total = 0
     for name, index in restorable_indexes(header):
-        if name not in ids:
+        if name not in ids or (index.machine and index.machine not in ids):
             continue
         table = PostgresTable(name, SlotRules(), log=False)
         table.id = ids[name]
         index_id = table.index_id(index.text)
+        machine_id = ids.get(index.machine)
+        initial = index.initial.encode() if index.machine else None
+        pages = _entry_pages(connection, table, index, machine_id)
         # If a row is encrypted or damaged, the index is left to the nodes.
         with suppress(SomaError), connection.transaction():
-            connection.execute(_REGISTER, (index_id, table.id, index.text))
-            for count in copy_entries(connection, index_id, _entry_pages(connection, table, index)):
+            connection.execute(_REGISTER, (index_id, table.id, index.text, machine_id, initial))
+            for count in copy_entries(connection, index_id, pages):
                 total += count
                 report(indexing_progress(name, total))
     report(f"sorting {total:,} index entries")
     connection.execute(_CREATE_TREES)
 
 
-def _entry_pages(connection: Blocking, table: PostgresTable, index: Index) -> Iterator[list[bytes]]:
+def _entry_pages(
+    connection: Blocking, table: PostgresTable, index: Index, machine_id: int | None
+) -> Iterator[list[bytes]]:
     cursor = RawCursor(connection)
     next_key = b""
     while rows := cursor.execute(ROWS_FROM_KEY, (table.id, next_key), binary=True).fetchall():
+        states = {}
+        if machine_id is not None:
+            stored = cursor.execute(_STATES, (machine_id, [row[0] for row in rows]), binary=True)
+            states = {key: TableEntry(state.decode()) for key, state in stored}
         entries = []
         for encoded, _digest, *row in rows:
             key = table.decode_key(encoded)
-            entries += index.entries(key, table.decode(key, *row))
+            entries += index.entries(key, table.decode(key, *row), states.get(encoded))
         yield entries
         next_key = rows[-1][0] + b"\0"
