@@ -36,7 +36,7 @@ from ..values.value_types import Value, Variant
 from .conditions import normal_form, resolved
 from .joins import Join, JoinRace
 from .policies import PolicyFilter, readable_rows
-from .search_keys import KeyOrder
+from .search_keys import Candidates, KeyOrder
 from .search_rows import SearchRows
 from .sorting import Sorter, SortKey, applied
 from .stages import (
@@ -344,7 +344,7 @@ class Execution:
     async def _search(self, route: PreparedRoute, ranges: Ranges) -> Stream:
         """Return the items of a route that `searches`, for which it finds the keys first."""
         search, *further = [stage.search for stage in self._leading_filters if stage.search]
-        keys = await fetched(search.read, self._table, ranges.parts)
+        candidates = Candidates(search, self._table, ranges.parts)
         filters = self._filters()
         if search.is_exact and not further and all(part.exact for part in ranges.parts):
             filters = [] if route.tests_only_words else [x for x in filters if not x.search]
@@ -352,13 +352,15 @@ class Execution:
         sorts = [SortStage(self._sort_keys())] if route.needs_sort else []
         rows = SearchRows(self._slot, self._query, filters, sorts)
         if self._plan.goal in ("count", "exists"):
-            return Stream([None] * len(keys)) if are_items else await rows.all_items(keys)
+            if are_items:
+                return Stream([None] * await fetched(candidates.count))
+            return await rows.all_items(await fetched(candidates.keys))
         order, needed = self._key_order(), needed_items(self._tail)
         if order is None or needed is None:
-            return await rows.all_items(keys, self._tail)
+            return await rows.all_items(await fetched(candidates.keys), self._tail)
         first = self._tail[0]
         unused = first.size if are_items and isinstance(first, DropStage) else 0
-        items = await rows.first_items(keys, order, needed, unused)
+        items = await rows.first_items(candidates, order, needed, unused)
         return await through(Stream(items), self._tail)
 
     def _key_order(self) -> KeyOrder | None:
@@ -366,7 +368,7 @@ class Execution:
         if (route := self._plan.search_order) is not None:
             with suppress(IndexUnusable):
                 ranges = self._query.search_order_ranges(self._operands).parts
-                return KeyOrder(self._table, route, ranges, len(self._plan.leading_order))
+                return KeyOrder(route, ranges, len(self._plan.leading_order))
         return None
 
     # --- groups -----------------------------------------------------------------------------------

@@ -6,11 +6,13 @@ Every read may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
+from ..base import limits
 from ..model.query_plan import Route
 from ..storage.fetching import gather
-from ..storage.index_ranges import IndexRange, IndexUnusable
+from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ..storage.indexes import Index, key_of
 from ..storage.interface import TableHandle
 from ..txn.transaction import CURRENT
@@ -26,38 +28,71 @@ class SearchKeys:
     def __init__(self, is_exact: bool) -> None:
         self.is_exact = is_exact
         self._source: object = None
-        self._keys: frozenset[str] = frozenset()
+        self._keys: frozenset[str] | int = 0
 
-    def read(self, table: TableHandle, ranges: Sequence[IndexRange]) -> frozenset[str]:
-        """Return the keys that any of the ranges selects."""
+    def read(
+        self, table: TableHandle, ranges: Sequence[IndexRange], limit: int | None
+    ) -> frozenset[str] | int:
+        """Return the keys that any of the ranges selects, or their number if over `limit`."""
         transaction = CURRENT.get()
         source = transaction.base, ranges  # a rehearsal's reader records no reads
-        if source != self._source:
-            reads = [partial(transaction.search_index, table, x.reading("key_set")) for x in ranges]
-            pages = gather(reads)
-            if any(page.flags & x.forbidden for page, x in zip(pages, ranges, strict=True)):
-                raise IndexUnusable
-            self._keys = frozenset().union(*(page.key_set for page in pages))
-            self._source = source
+        if source == self._source and (limit or not isinstance(self._keys, int)):
+            return self._keys
+        read = partial(transaction.search_index, table)
+        pages = gather([partial(read, wanted.reading("key_set", limit)) for wanted in ranges])
+        if any(page.flags & x.forbidden for page, x in zip(pages, ranges, strict=True)):
+            raise IndexUnusable
+        unlisted = sum(page.unlisted_keys for page in pages)
+        self._keys = unlisted or frozenset().union(*(page.key_set for page in pages))
+        self._source = source
         return self._keys
+
+
+class Candidates:
+    """The keys of a search in one query. If they are many, they stay in the store until needed."""
+
+    def __init__(
+        self, search: SearchKeys, table: TableHandle, ranges: Sequence[IndexRange]
+    ) -> None:
+        self._read = partial(search.read, table, ranges)
+        self._table = table
+        self._ranges = ranges
+        # Several ranges may overlap, and states belong to another table.
+        is_plain = len(ranges) == 1 and ranges[0].machine is None
+        self._limit = limits.SEARCH_RARE_ENTRIES if is_plain else None
+
+    def count(self) -> int:
+        keys = self._read(self._limit)
+        return keys if isinstance(keys, int) else len(keys)
+
+    def keys(self) -> frozenset[str]:
+        keys = self._read(None)
+        assert not isinstance(keys, int)
+        return keys
+
+    def entries_in(self, wanted: IndexRange) -> IndexPage:
+        """Read a page of another index, restricted to these keys."""
+        read = partial(CURRENT.get().search_index, self._table)
+        if isinstance(self._read(self._limit), int):
+            with suppress(IndexUnusable):  # the store cannot test rows that it has not indexed yet
+                return read(wanted._replace(matching=self._ranges[0]))
+        return read(wanted._replace(among=self.keys()))
 
 
 class KeyOrder:
     """Orders keys by the first `width` columns of the order of a route with some `ranges`."""
 
-    def __init__(
-        self, table: TableHandle, route: Route, ranges: Sequence[IndexRange], width: int
-    ) -> None:
-        self._table = table
+    def __init__(self, route: Route, ranges: Sequence[IndexRange], width: int) -> None:
         self._route = route
         self._ranges = ranges
         self._width = width
         self._room = min((wanted.index.room for wanted in ranges), default=0)
 
-    def first_groups(self, keys: frozenset[str], limit: int) -> tuple[list[set[str]], bool]:
+    def first_groups(self, candidates: Candidates, limit: int) -> tuple[list[set[str]], bool]:
         """Return the groups of tied keys that end within `limit` keys, and whether more follow."""
-        backwards, read = self._route.backwards, partial(CURRENT.get().search_index, self._table)
-        narrowed = [wanted._replace(among=keys, intersection=None) for wanted in self._ranges]
+        backwards = self._route.backwards
+        read = candidates.entries_in
+        narrowed = [wanted._replace(intersection=None) for wanted in self._ranges]
         # One more entry shows whether the last group is complete.
         pages = gather([partial(read, x.reading("keys", limit + 1, backwards)) for x in narrowed])
         groups: dict[bytes, set[str]] = {}

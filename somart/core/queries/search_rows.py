@@ -12,7 +12,7 @@ from ..txn import preempt
 from ..txn.slots.prepared_queries import PreparedQuery
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
-from .search_keys import KeyOrder
+from .search_keys import Candidates, KeyOrder
 from .stages import FilterStage, SortStage, Stage, TakeStage, through
 from .streams import Items, Mapped, Stream, Window
 
@@ -40,7 +40,7 @@ class SearchRows:
         return await self._selected(_KeyedRows(self._slot, self._query, [keys], 1), tail)
 
     async def first_items(
-        self, keys: frozenset[str], order: KeyOrder, needed: int, unused: int
+        self, candidates: Candidates, order: KeyOrder, needed: int, unused: int
     ) -> Items:
         """Return the first `needed` items, and load no more rows than the order requires.
 
@@ -48,13 +48,17 @@ class SearchRows:
         """
         items: Items = []
         limit = needed
+        total = await fetched(candidates.count)
+        passed: set[str] = set()
         # Filters see one group at a time, so that their errors do not depend on hidden rows.
-        while keys and (self._has_filters or len(keys) > needed - unused):
+        while total and (self._has_filters or total - len(passed) > needed - unused):
             try:
-                groups, has_more = await fetched(order.first_groups, keys, limit)
+                groups, has_more = await fetched(
+                    order.first_groups, candidates, len(passed) + limit
+                )
             except IndexUnusable:  # the rows give the order as well
                 break
-            pending = deque(groups)
+            pending = deque(group for group in groups if group.isdisjoint(passed))
             while pending and len(items) + len(pending[0]) <= unused:
                 items += [None] * len(pending.popleft())
             rows = _KeyedRows(self._slot, self._query, pending, needed - len(items))
@@ -63,8 +67,9 @@ class SearchRows:
                 items += await (await self._selected(tied, [TakeStage(needed - len(items))])).rest()
             if len(items) == needed or not has_more:
                 return items
-            keys = keys.difference(*groups)
+            passed.update(*groups)
             limit *= 4
+        keys = await fetched(candidates.keys) - passed
         return items + await (await self.all_items(keys, [TakeStage(needed - len(items))])).rest()
 
     async def _selected(self, rows: Stream, tail: Sequence[Stage]) -> Stream:

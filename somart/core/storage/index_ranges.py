@@ -43,7 +43,7 @@ Match = tuple[bytes, Any]
 number of its entries (`groups`) or any positive number (`distinct`). `count` gives a single match,
 an empty entry with the number. `fold` gives the totals of `index_folds.py`, or none if the index
 has markers. `key_set` gives an empty entry with the keys of the rows that have an entry in each of
-the `item_ranges`, whatever the `limit`.
+the `item_ranges`. If they exceed the `limit`, a remote store gives their number instead.
 """
 
 _COMPARABLE = {
@@ -76,6 +76,7 @@ class IndexRange(NamedTuple):
     * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
     * `intersection`, `substrings`: let a store skip some of the `rows` or `keys`.
     * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
+    * `matching`: does the same for a `key_set` of which the store has given only the size.
     * `ranking`: restricts a `fold` to its first groups.
     """
 
@@ -90,6 +91,7 @@ class IndexRange(NamedTuple):
     intersection: Intersection | None = None
     substrings: Substrings = ()
     among: frozenset[str] | None = None
+    matching: IndexRange | None = None
     ranking: Ranking | None = None
     form: Form = "rows"
     limit: int | None = None
@@ -101,7 +103,7 @@ class IndexRange(NamedTuple):
 
     def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
         """Return a request for this range."""
-        return _range_of((*self[:12], form, limit and min(limit, 1 << 62), backwards))
+        return _range_of((*self[:13], form, limit and min(limit, 1 << 62), backwards))
 
     @property
     def intersects_links(self) -> bool:
@@ -136,7 +138,7 @@ class IndexRange(NamedTuple):
         if self.form == "count":
             return IndexPage([(b"", sum(number for _, number in matches))], flags)
         if self.form == "key_set":
-            return IndexPage([(b"", frozenset().union(*(keys for _, keys in matches)))], flags)
+            return IndexPage([(b"", _united([keys for _, keys in matches]))], flags)
         if self.form == "fold" and (packing := self.index.packing):
             totals = [] if flags else packing.leaders(packing.merge(matches), self.ranking)
             return IndexPage(totals[: self.limit], flags)
@@ -151,6 +153,13 @@ class IndexRange(NamedTuple):
         return entry, row if self.form == "rows" else None if self.form == "keys" else 1
 
 
+def _united(parts: Sequence[frozenset[str] | int]) -> frozenset[str] | int:
+    """Return the union of disjoint sets of keys, or its size if any part is only a size."""
+    sets = [part for part in parts if not isinstance(part, int)]
+    sizes = [part for part in parts if isinstance(part, int)]
+    return sum(sizes) + sum(map(len, sets)) if sizes else frozenset().union(*sets)
+
+
 _range_of: Callable[[tuple[Any, ...]], IndexRange] = partial(tuple.__new__, IndexRange)
 """Takes all fields, and is several times faster than the constructor."""
 
@@ -162,8 +171,14 @@ class IndexPage(NamedTuple):
     flags: int
 
     @property
+    def unlisted_keys(self) -> int:
+        """The size of a `key_set` that has stayed in the store, or else 0."""
+        keys = self.matches[0][1]
+        return keys if isinstance(keys, int) else 0
+
+    @property
     def key_set(self) -> frozenset[str]:
-        """The result of a read in that form."""
+        """The result of a read in that form, unless it has `unlisted_keys`."""
         keys: frozenset[str] = self.matches[0][1]
         return keys
 

@@ -99,6 +99,10 @@ class Overlay(Generic[T]):
     def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
         if not (self.writes and (self._changed(table) or self._changed(wanted.machine))):
             return self.base.read_index(table, wanted)
+        if wanted.matching is not None:  # `base` would test the words of the old rows
+            from .index_ranges import IndexUnusable
+
+            raise IndexUnusable
         if wanted.intersects_links:  # `base` would skip the entries that a new link completes
             wanted = wanted._replace(intersection=None)
         read = partial(self.base.read_index, table)
@@ -106,7 +110,7 @@ class Overlay(Generic[T]):
         if wanted.lists_entries:
             return own.over(read, wanted, partial(self._row, table))
         if wanted.form == "key_set":
-            page = read(wanted)
+            page = read(wanted._replace(limit=None))
             written = {key for key, entries in own.by_key.items() if wanted.is_in_key_set(entries)}
             matches: list[Match] = [(b"", page.key_set.difference(own.by_key)), (b"", written)]
         elif wanted.form == "count" and len(own.by_key) <= _RECOUNTED:

@@ -21,6 +21,7 @@ from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from somart.core.values.search_words import TextSearch
 from somart.postgres.store.administration.maintenance import Maintenance
+from somart.postgres.store.cached.ranges import KeySetRead
 from somart.postgres.store.layout.table import PostgresTable
 from tests.backends.stores.engine_hosts import on_postgres
 from tests.runtime.policies.read_programs import naive
@@ -83,7 +84,7 @@ cell A {{
 LONG = "x" * 300
 WORDS = ["contact", "contract", "cost", "ink", "03-04", "04-03", "東京都", "東京 京都"]
 CALLS = [("c", 0), ("the con", 7), ("rare the c", 1), ("03-04", 1), ("東京都", 0), ("x", 2)]
-CALLS += [(f"{LONG}a the", 0), (f"{LONG}b", 0), ("€", 0)]
+CALLS += [(f"{LONG}a the", 0), (f"{LONG}b", 0), ("€", 0), ("the cont", 25)]
 ANN = Identity("ann", (), {})
 ROWS = 90
 EXPIRED = 4, 43
@@ -193,11 +194,23 @@ def test_compiled_equals_naive_while_one_index_is_incomplete(backend, has_words,
     assert trio.run(planned, backend, names, prepare) == wanted
 
 
+PENDING = "key like '1%' or key = '43'"
+UNKNOWN_INDEX = f"""select soma.note_writes(array_agg(table_id), array_agg(key),
+    array(select id from soma.indexes where definition {{}} '%word%')) from soma.rows
+    where {PENDING}"""
+UNINDEXED_WRITES = {
+    "all": f"update soma.rows set value = value where {PENDING}",
+    "words": UNKNOWN_INDEX.format("not like"),
+    "order": UNKNOWN_INDEX.format("like"),
+}
+
+
+@pytest.mark.parametrize("write", UNINDEXED_WRITES.values(), ids=UNINDEXED_WRITES)
 @pytest.mark.parametrize("backend", ["postgres"], indirect=True)
-def test_rows_that_sql_has_written_are_found_before_they_are_indexed(backend):
+def test_rows_that_sql_has_written_are_found_before_they_are_indexed(backend, write):
     def prepare():
         with psycopg.connect(backend.urls) as link:
-            link.execute("update soma.rows set value = value where key like '1%' or key = '43'")
+            link.execute(write)
             assert link.execute("select from soma.entries where get_byte(entry, 8) = 0").rowcount
 
     assert trio.run(planned, backend, ["newest"], prepare) == expected(("newest",))
@@ -262,6 +275,27 @@ def test_only_the_rows_and_scores_that_matter_are_computed(backend, monkeypatch)
                 assert rows < 12
                 assert scores == 0
 
+    trio.run(main)
+
+
+@pytest.mark.parametrize("backend", ["postgres"], indirect=True)
+def test_the_database_counts_and_pages_many_keys_without_sending_them(backend, monkeypatch):
+    receive = KeySetRead.receive
+    unlisted = []
+
+    def record(read, *result):
+        receive(read, *result)
+        unlisted.append(read.page.unlisted_keys)
+
+    async def main():
+        async with filled(backend) as app:
+            for args in ("c", 0), ("c", 35), ("the con", 10):
+                unlisted.clear()
+                total, page = await outcome(app, "newest", args)
+                assert set(unlisted) == {total}
+                assert len(page) == 3
+
+    monkeypatch.setattr(KeySetRead, "receive", record)
     trio.run(main)
 
 

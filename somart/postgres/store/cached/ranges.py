@@ -21,7 +21,7 @@ from ..layout.index_schema import NO_VALUE
 from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable, RowId, Write
 from .folds import fold_query
-from .key_sets import decode_key_set, key_set_query
+from .key_sets import decode_key_set, key_set_query, matching_query
 from .narrowed_ranges import Page, index_query, key_query
 
 _PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
@@ -34,7 +34,7 @@ class Request(NamedTuple):
     """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
 
     Rows that have expired by `now` are left out. So are those that fail an `intersection` in its
-    `index`, that lack `substrings`, or whose keys are not `among` some.
+    `index`, that lack `substrings`, or whose keys are not `among` some or `matching` a key set.
     """
 
     form: str
@@ -49,12 +49,13 @@ class Request(NamedTuple):
     index: Index | None = None  # type: ignore[assignment]
     intersection: Intersection | None = None
     among: frozenset[str] | None = None
+    matching: IndexRange | None = None
     ranking: Ranking | None = None
 
     @property
     def is_narrowed(self) -> bool:
         """Whether it skips rows for more than their positions, so that any write may change it."""
-        return bool(self.substrings or self.intersection) or self.among is not None
+        return bool(self.substrings or self.intersection or self.matching) or self.among is not None
 
     def __str__(self) -> str:
         now = 0 if self.table.rules.ttl is None else self.now
@@ -69,6 +70,8 @@ class Request(NamedTuple):
     def _narrowed_query(self, now: int) -> str:
         bounds = self.low, self.high, self.limit, self.backwards
         page = Page(self.table, now, *bounds, self.form == "rows", self.substrings, self.among)
+        if self.matching is not None:
+            return matching_query(page, self.index_id, self.matching, self.empty_range())
         if self.index is None:
             return key_query(page)
         return index_query(page, self.index, self.intersection, self.empty_range())
@@ -104,6 +107,8 @@ def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request
         return request._replace(ranking=wanted.ranking)
     if wanted.form == "key_set":
         return request._replace(index=wanted.index, intersection=wanted.intersection)
+    if wanted.matching is not None:  # the values of conditions need not be hashable
+        return request._replace(matching=wanted.matching._replace(conditions=()))
     if wanted.among is not None:
         return request._replace(index=wanted.index, among=wanted.among)
     # The server sends the states of a page only for an ordinary range.
@@ -244,7 +249,7 @@ class IndexRead(PageRead):
         pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
         if self.found[:1] == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
             return
-        if pending and wanted.intersects_links:  # the server has skipped their partners
+        if pending and (wanted.intersects_links or wanted.matching):  # the server cannot test them
             return
         found = list(self.found)
         for key in pending:
@@ -354,7 +359,8 @@ class KeySetRead(IndexRead):
     def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
         super().receive(rows, decode)
         if self.page is not None:
-            self.size += len(self.page.key_set)  # a validation would find them all again
+            # A validation would find them all again.
+            self.size += self.page.unlisted_keys or len(self.page.key_set)
 
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
         if not self._wanted.is_in_key_set(entries):
@@ -362,14 +368,21 @@ class KeySetRead(IndexRead):
         return [(FIRST + SEPARATOR + self.request.table.encode_key(key), 1)]
 
     def _match(self, entry: bytes, number: int) -> Match:
-        return b"", decode_key_set(entry)
+        return b"", decode_key_set(entry, number)
 
     def is_changed_by(self, write: Write) -> bool:
         if self.page is None:
             return True
         entries = write.entries(self._wanted.index)
         has_marker = bool(entries) and entries[-1] < FIRST
-        return has_marker or write.key in self.page.key_set or self._wanted.is_in_key_set(entries)
+        if has_marker or self._wanted.is_in_key_set(entries):
+            return True
+        if not self.page.unlisted_keys:
+            return write.key in self.page.key_set
+        index = self._wanted.index
+        return not write.knows_replaced(index.reads_values) or self._wanted.is_in_key_set(
+            index.entries(write.key, write.replaced)
+        )
 
 
 class CountRead(PageRead):
