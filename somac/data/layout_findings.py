@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import PurePath
 
-from somart.core.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
+from somart.core.base.units import format_duration
+from somart.core.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA, MILLISECONDS
 from somart.core.model.timeout_identity import delay_of, predecessors
 from somart.core.schema.model import JOBS, Declaration, Schema, Table
 from somart.core.schema.scale_changes import SEVERAL, STOP, scale_changes
 from somart.core.txn.program import ProgramSpec
 
-from .findings import MigrationFinding, Versions, Weight
+from .findings import REVIEW, MigrationFinding, Versions, Weight
+
+_VERSIONED = re.compile(rf"versioned(?:\((\d+), {MILLISECONDS}\))?")
 
 
 def added_table_findings(versions: Versions) -> Iterator[MigrationFinding]:
@@ -67,10 +71,25 @@ def _declarations(versions: Versions) -> Iterator[tuple[Table, Table, Declaratio
 def property_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the changed properties of slots. One that is not known to be safe needs downtime."""
     for _, table, old, new in _declarations(versions):
-        for prop in sorted({*old.properties} ^ {*new.properties}):
+        changed = {*old.properties} ^ {*new.properties}
+        before, after = _retention(old), _retention(new)
+        if before is not None and after is not None:
+            changed = {prop for prop in changed if not _VERSIONED.fullmatch(prop)}
+            if after < before:
+                text = f"{table}: history older than {format_duration(int(after))} will be deleted"
+                yield MigrationFinding("adds", text, REVIEW, caveat="review")
+        for prop in sorted(changed):
             if prop.partition("(")[0] not in (*INDEXING, *JUDGED_BY_SCHEMA):
                 verb = "removed" if prop in old.properties else "new"
                 yield MigrationFinding("stop", f"{table}: [{prop}] is {verb}", STOP)
+
+
+def _retention(declared: Declaration) -> float | None:
+    """Return for how many milliseconds a slot keeps its history, or None if it has none."""
+    for prop in declared.properties:
+        if match := _VERSIONED.fullmatch(prop):
+            return float(match[1] or "inf")
+    return None
 
 
 def machine_findings(versions: Versions) -> Iterator[MigrationFinding]:

@@ -74,7 +74,7 @@ class MemberLinks:
             self._send(peers, SESSION_KEYS, SessionKeys(self.session_keys.keys))
 
     def _send_encrypted_tables(self, peers: Iterable[str]) -> None:
-        if names := sorted(self._raft.kept_encrypted):
+        if names := self._raft.unfamiliar_encrypted_tables():
             self._send(peers, ENCRYPTED_TABLES, EncryptedTables(names))
 
     def _send(self, peers: Iterable[str], feature: str, message: Message) -> None:

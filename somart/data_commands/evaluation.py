@@ -30,6 +30,7 @@ from ..core.executor.audit.edit_log import Author
 from ..core.executor.audit.operator_writes import finish_operator_write
 from ..core.executor.awaited_jobs import missing_job_warnings
 from ..core.model.program_spec import QUERY_METHOD
+from ..core.model.slot_properties import is_history
 from ..core.model.wire_form import WireForm
 from ..core.model.workflow_spec import is_generated
 from ..core.parts import RUNTIME
@@ -142,7 +143,8 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
         transaction = CURRENT.get()
         transaction.trial = not request.write
         value = await clock.run(method, end, *variables.values())
-        rows = sum(len(pending.data) for pending in transaction.writes.values())
+        writes = transaction.writes.items()
+        rows = sum(len(pending.data) for table, pending in writes if not is_history(table.name))
         if transaction.has_effects and not request.write:
             raise SomaError("the code changes data, so nothing was stored: pass --write")
         if rows > limits.EVAL_ROWS:

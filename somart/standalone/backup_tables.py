@@ -22,7 +22,7 @@ from ..core.backends.sqlite.table_rows import SqlRows
 from ..core.backends.tables.table import Table
 from ..core.backends.version_rows import STAMPS, VersionInfo, VersionSnapshot
 from ..core.base import limits
-from ..core.model.slot_properties import SlotRules
+from ..core.model.slot_properties import LOGS, SlotRules
 from ..core.storage.rows import Key, TableEntry
 from ..core.txn.sessions import REVOCATIONS
 from ..core.txn.slots.file_store import CHUNKS, FILES
@@ -153,7 +153,7 @@ def _is_of_a_program(name: str) -> bool:
 
 def _kept_table(database: Storage, name: str) -> KeptTable:
     is_numbered = database.has_integer_keys(Table(name, _DURABLE))
-    table = Table(name, _DURABLE, log=is_numbered or name.endswith(("#log", "#versions")))
+    table = Table(name, _DURABLE, log=is_numbered or name.endswith(LOGS))
     table.textual = table.log and not is_numbered
     is_versioned = not is_numbered and name + STAMPS in database.table_names()
     stamps = _kept_rows(database, Table(name + STAMPS, _DURABLE)) if is_versioned else iter(())

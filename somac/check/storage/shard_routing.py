@@ -371,8 +371,6 @@ class _Analysis:
         if operation.name in ("get", "set") and holds_streamed_files(self.program, slot.type):
             yield FIRST, "for the slot's streamed files"
         if storage == "sharded" and operation.writes:
-            if "versioned" in written and operation.name != "append":
-                yield FIRST, "for the slot's versions"
             if operation.name == "set" and unique_fields(self.program, slot):
                 yield EVERY, "to check `unique`"
             if operation.name != "delete" and "capacity" in written:

@@ -384,7 +384,17 @@ def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
         return replace(wrong, severity=Severity.WARNING)
     if isinstance(value, n.Bool) and not value.value:
         return _wrong(prop, owner, "no `false` argument: the property would still be enabled", "")
+    if name == "versioned" and prop.args and not has_retention(prop):
+        wrong = _wrong(prop, owner, "one positive time with a unit", "versioned(90d)")
+        return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
     return None
+
+
+def has_retention(prop: n.Property) -> bool:
+    """Return whether a property is `versioned` with a valid duration."""
+    if prop.name != "versioned" or len(prop.args) != 1:
+        return False
+    return isinstance(prop.args[0], n.Duration) and prop.args[0].milliseconds >= 1
 
 
 def _wrong(prop: n.Property, owner: str, wanted: str, example: str) -> Diagnostic:

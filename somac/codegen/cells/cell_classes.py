@@ -9,10 +9,12 @@ from typing import NamedTuple
 
 from somart.core.model.program_spec import STRAIGHT_METHOD
 from somart.core.model.read_plan import CALL, SEARCH_OPERAND
+from somart.core.model.slot_properties import MILLISECONDS
 from somart.core.values.each_steps import Loop
 from somart.core.values.string_format import float_text
 
 from ...check.storage.affinity import affinity_of
+from ...check.storage.slot_properties import has_retention
 from ...check.storage.unshared_cells import unshared_parts
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -693,6 +695,8 @@ def _is_written(handler: n.Handler) -> bool:
 
 
 def _property(node: n.Property) -> Property:
+    if has_retention(node):
+        return node.name, value_of(node.args[0]), MILLISECONDS
     return (node.name, *map(value_of, node.args))
 
 

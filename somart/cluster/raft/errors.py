@@ -14,6 +14,7 @@ class ConsensusFailure(Exception):
 class ProposalTooLarge(ConsensusFailure):
     """A proposal was rejected because it exceeds the size limit."""
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, most: int) -> None:
         super().__init__(f"a proposal of {size} bytes", definite=True)
         self.size = size
+        self.most = most

@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from ...core.base.timer_ticks import Tick
+from ...core.model.slot_properties import is_history
 from ...core.storage.range_reads import RangeRead
 
 Key = str | int
@@ -102,6 +103,16 @@ _decoder = msgspec.msgpack.Decoder(tuple[Command, ...])
 def pack(commands: tuple[Command, ...]) -> bytes:
     """Encode commands as the data of an entry. They are applied in order."""
     return _encoder.encode(commands)
+
+
+def size_without_history(command: Command) -> int:
+    """Return the size that a command would have if no slot were `versioned`."""
+    if isinstance(command, Proposal):
+        writes = tuple(
+            (name, key, row) for name, key, row in command.writes if not is_history(name)
+        )
+        command = msgspec.structs.replace(command, writes=writes)
+    return len(pack((command,)))
 
 
 def unpack(data: bytes) -> tuple[Command, ...]:

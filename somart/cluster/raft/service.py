@@ -41,7 +41,16 @@ from .log_storage import (
     write_output,
     write_snapshot,
 )
-from .proposal import Command, Emitted, Proposal, TransactionId, TurnRequest, pack, unpack
+from .proposal import (
+    Command,
+    Emitted,
+    Proposal,
+    TransactionId,
+    TurnRequest,
+    pack,
+    size_without_history,
+    unpack,
+)
 from .replicated_state import (
     REPEATED,
     WINDOW,
@@ -264,7 +273,10 @@ class ConsensusService:
         command = make(TransactionId(self.node, self.session, self.number), oldest)
         raw = pack((command,))
         if len(raw) > self.config.command_bytes:
-            raise ProposalTooLarge(len(raw))
+            if (size := size_without_history(command)) > self.config.command_bytes:
+                raise ProposalTooLarge(size, self.config.command_bytes)
+            if len(raw) > self.config.command_bytes_with_history:
+                raise ProposalTooLarge(len(raw), self.config.command_bytes_with_history)
         timeout_factor = min(
             1 + len(raw) // self.config.entry_bytes, self.config.max_timeout_factor
         )

@@ -36,7 +36,8 @@ class ServiceConfig:
     in_flight: int = 4_096
     """The maximum number of this node's commands that may be pending."""
     command_bytes: int = limits.STRONG_BYTES
-    """The maximum size of one command."""
+    """The maximum size of one command, without the versions of its rows."""
+    command_bytes_with_history: int = limits.STRONG_BYTES_WITH_HISTORY
     resend_step_bytes: int = 32 * 1024
     """A command's resend timeout grows by `resend_ms` for each multiple of this size."""
     max_timeout_factor: int = 4

@@ -16,6 +16,7 @@ from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import TICK, Tick
 from ...core.errors import DEPOSED, SomaError, too_many_bytes
+from ...core.model.slot_properties import is_history
 from ...core.storage.interface import DURABLE, Commit
 from ...core.storage.value_codec import encode
 from ..eventual.replicated_memory import ReplicatedStore
@@ -130,16 +131,24 @@ class LogBypass:
 
 def _check_size(transaction: Commit[Table, TableReader], changes: Changes) -> None:
     """Apply the log's limits, so that a program does not begin to fail when a node joins."""
-    rows = size = 0
+    rows = size = history_size = 0
     for table, pending in transaction.writes.items():
         if not table.strong:
             continue
+        written = 0
         for key, entry in pending.data.items():
-            rows += 1
             if entry is not None:
                 stored = (changes.get((table.name, key)) or encode(entry.value))[1]
-                size += len(str(key)) + len(stored.encode() if isinstance(stored, str) else stored)
+                content = stored.encode() if isinstance(stored, str) else stored
+                written += len(str(key)) + len(content)
+        if is_history(table.name):
+            history_size += written
+        else:
+            rows += len(pending.data)
+            size += written
     if rows > limits.STRONG_ROWS:
         raise too_many_rows(f"{rows:,} rows")
     if size > limits.STRONG_BYTES:
         raise too_many_bytes(size, limits.STRONG_BYTES)
+    if size + history_size > limits.STRONG_BYTES_WITH_HISTORY:
+        raise too_many_bytes(size + history_size, limits.STRONG_BYTES_WITH_HISTORY)

@@ -9,6 +9,7 @@ from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import Tick
+from ...core.model.slot_properties import is_history
 from ...core.storage.legacy_index_keys import ROUGH, index_key
 from ...core.storage.range_reads import RangeRead
 from ...core.storage.rows import Key, Move, TransitionEntry
@@ -134,7 +135,8 @@ class PendingTransaction:
         Raises SomaError for a bad value or too many rows.
         """
         strong = [(table, pending.data) for table, pending in self.writes.items() if table.strong]
-        if (count := sum(len(data) for _, data in strong)) > limits.STRONG_ROWS:
+        count = sum(len(data) for table, data in strong if not is_history(table.name))
+        if count > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows")
         rows = self.rows
         size = 0

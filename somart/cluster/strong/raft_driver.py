@@ -13,7 +13,7 @@ from ...core.backends.tables.table import Table
 from ...core.backends.version_rows import RESTORED_STRONG, table_type
 from ...core.base import limits
 from ...core.errors import SomaError
-from ...core.model.slot_properties import SlotRules
+from ...core.model.slot_properties import SlotRules, is_history
 from ...core.protocols.wire.clocks import Clock
 from ...core.protocols.wire.raft_messages import ServiceMessage
 from ...core.storage.rows import TableEntry
@@ -195,17 +195,20 @@ class RaftSequencer:
         table = local.table(name, replace(rules, persistent=True), log, ahead=self)
         self.tables.add(table)
         table.many = KEEPALIVE_ROWS
-        table.on_many = self._check_row_limit
+        table.on_many = self._keep_alive if is_history(name) else self._check_row_limit
         return table
 
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
         """Return the keys whose applied changes have not been stored yet."""
         return (*self.tables.waiting(), *(self._unstored or ()))
 
-    def _check_row_limit(self, count: int) -> None:
-        """Fail a handler as soon as it has written too many rows, rather than at its commit."""
+    def _keep_alive(self, count: int) -> None:
         if count % KEEPALIVE_ROWS == 0:
             self.send_keepalives()
+
+    def _check_row_limit(self, count: int) -> None:
+        """Fail a handler as soon as it has written too many rows, rather than at its commit."""
+        self._keep_alive(count)
         if count > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows so far")
 
@@ -270,6 +273,11 @@ class RaftSequencer:
                 self.kept_encrypted.add(name)
         table.rules = replace(table.rules, encrypted=name in self.kept_encrypted)
         return table
+
+    def unfamiliar_encrypted_tables(self) -> list[str]:
+        """Return the encrypted tables that a peer may not declare. Soma 0.6 lacks the histories."""
+        encrypted = (name for name, table in self.tables.tables.items() if table.rules.encrypted)
+        return sorted(self.kept_encrypted.union(filter(is_history, encrypted)))
 
     def keep_encrypted(self, names: Iterable[str]) -> bool:
         """Encrypt the rows of tables that a peer keeps encrypted, and return whether any is new.

@@ -86,5 +86,5 @@ def not_attempted_error() -> SomaError:
 def error_of(failure: ConsensusFailure) -> SomaError:
     """Return the error that a program sees for a failure of consensus."""
     if isinstance(failure, ProposalTooLarge):
-        return too_many_bytes(failure.size, limits.STRONG_BYTES)
+        return too_many_bytes(failure.size, failure.most)
     return SomaError(str(failure), NO_QUORUM if failure.definite else UNKNOWN)

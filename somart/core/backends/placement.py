@@ -10,6 +10,7 @@ from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS, STAGING
 from ..model.policy_spec import IDENTITY
 from ..model.program_spec import ScaleSpec
+from ..model.slot_properties import CHANGES, LOGS, VERSION_LOG, with_implied
 from ..model.workflow_spec import RUNTIME, is_generated
 from ..txn.id_floors import ID_FLOOR
 from ..txn.machines.entity_state_machine import SINCE, timed_states
@@ -23,6 +24,7 @@ from .history.history_rows import HISTORY
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
+    from ..txn.owner import SlotSpec
     from ..txn.program import ProgramSpec
 
 STRONG = "strong"
@@ -62,6 +64,7 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
             found.update(_placements_of(cell, cell.soma_scale))
             location = Placement(cell.soma_path, cell.soma_scale.consistency)
             found.update(dict.fromkeys(_id_floors(spec, cell), location))
+            found.update(dict.fromkeys(inherited_edit_tables(spec, cell), location))
             if any(timer.kind == "every" for timer in cell.soma_timers):
                 found[due_table(cell.soma_path)] = location  # the next leader resumes from it
     # A program that stays available in a partition must still read these there.
@@ -69,6 +72,21 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
         for name in _global_tables(spec):
             found[name] = next(iter(found.values()))._replace(copies=None, stamped=False)
     return found
+
+
+def inherited_edit_tables(spec: ProgramSpec, cell: type[Cell]) -> list[str]:
+    """Return the edit logs of the cells that a cell's slots have left, unless those have others."""
+    homes = {slot.table.rpartition(".")[0] for slot in cell.soma_slots.values()} - {cell.soma_path}
+    for other in spec.all_cells:
+        if other.soma_path in homes and any(map(_uses_edit_table, other.soma_slots.values())):
+            homes.remove(other.soma_path)
+    return sorted(home + EDITS for home in homes)
+
+
+def _uses_edit_table(slot: SlotSpec) -> bool:
+    props = with_implied(prop.name for prop in slot.props)
+    is_stored = slot.shared or ("persistent" in props and "local" not in props)
+    return is_stored and not is_generated(slot.name)
 
 
 def _global_tables(spec: ProgramSpec) -> list[str]:
@@ -91,7 +109,8 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
             found.update(_placements_of(cell, cell.soma_scale))
-            found.update(dict.fromkeys(_id_floors(spec, cell), Placement(cell.soma_path, STRONG)))
+            others = _id_floors(spec, cell) + inherited_edit_tables(spec, cell)
+            found.update(dict.fromkeys(others, Placement(cell.soma_path, STRONG)))
     if not found:
         return frozenset()
     everywhere = set(_global_tables(spec)) - placements_of(spec).keys()
@@ -134,6 +153,7 @@ def database_tables_of(spec: ProgramSpec) -> frozenset[str]:
     for cell in spec.all_cells:
         if (scale := database_scale(cell)) is not None:
             found.update(cell_counters(cell), _id_floors(spec, cell))
+            found.update(inherited_edit_tables(spec, cell))
             found.update(_placements_of(cell, replace(scale, consistency=STRONG)))
             found.add(due_table(cell.soma_path))
     return frozenset(found)
@@ -159,6 +179,8 @@ def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, 
         if slot.name in scale.shards:
             yield name, SHARDED
             yield from ((table, SHARDED) for table in _companion_tables(cell, slot.name))
+            if "versioned" in props:
+                yield name + CHANGES, SHARDED
         elif REFERENCE in props and "capacity" not in props and slot.type_text.startswith("Map"):
             yield name, REFERENCE
             yield from ((table, REFERENCE) for table in _companion_tables(cell, slot.name))
@@ -191,7 +213,8 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
             log = found[base]._replace(stamped=True)
             found[f"{base}#log"] = log
             if any(prop.name == "versioned" for prop in slot.props):
-                found[f"{base}#versions"] = log
+                found[base + VERSION_LOG] = log
+                found[base + CHANGES] = found[base]
     for machine in cell.soma_machines.values():
         if machine.shared:
             name = machine.table
@@ -216,9 +239,8 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if any(one.rewrites for one in cell.soma_migrations):
             found[f"{cell.soma_path}.{STAGING}"] = location
         for drop in (drop for one in cell.soma_migrations for drop in one.drops):
-            table, *others = drop.tables(cell.soma_path)
-            beside = location._replace(stamped=not drop.is_machine)  # those of a slot are logs
-            found |= {table: location, **dict.fromkeys(others, beside)}
+            for table in drop.tables(cell.soma_path):
+                found[table] = location._replace(stamped=table.endswith(LOGS))
     if cell.soma_streams:
         found[cell.soma_path + PROGRESS] = Placement(cell.soma_path, scale.consistency)
     return found

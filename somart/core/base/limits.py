@@ -268,6 +268,9 @@ STRONG_BYTES = 10 * 1024 * 1024
 plus some headroom. Each node copies and stores it several times.
 """
 
+STRONG_BYTES_WITH_HISTORY = 48 * 1024 * 1024
+"""The same with its versions, which count towards no other limit. A message has at most 64 MiB."""
+
 REPLICATED_BYTES = 48 * 1024 * 1024
 """Maximum bytes that a transaction on eventual or causal memory may replicate. It travels in one
 message of at most 64 MiB, and older versions support nothing else.
@@ -300,8 +303,21 @@ INLINE_PROBE = 32
 fast again. A rare short pause is better than staying slow forever.
 """
 
-VERSIONS_PER_SLOT = 10_000
-"""Previous values retained for a [versioned] slot; the oldest are dropped first."""
+VERSIONS_PER_ROW = 10_000
+"""Previous values retained for a row of a [versioned] slot; the oldest are dropped first."""
+VERSIONS_PER_LOG = 10_000
+"""How many Soma 0.6 retained for a whole slot. A log of this length may have lost some."""
+VERSIONED_KEY_BYTES = 900
+"""A longer key is hashed in the keys of its versions, which must fit `POSTGRES_KEY_BYTES`."""
+GROWN_ROWS = 10_000
+"""The rows of a slot that may wait to have their versions counted. Others are sampled again."""
+VERSION_STEP_ROWS = 40
+VERSION_STEP_BYTES = 256 * 1024
+"""The versions that one transaction moves or removes. etcd allows 128 operations and 1.5 MiB."""
+VERSION_EXPIRY_MS = 86_400_000
+VERSION_SCAN_KEYS = 1_000
+VERSION_PAUSE_SECONDS = 0.1
+"""The interval between scans for expired versions, their page, and the pause after each page."""
 
 COLLECT_AFTER = (10_000, 4, 100)
 """A server's garbage collection thresholds (objects, collections, collections).

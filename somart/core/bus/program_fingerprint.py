@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ..backends.placement import STRONG
-from ..model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
+from ..model.slot_properties import INDEXING, JUDGED_BY_SCHEMA, retention_of
 from ..model.stored_types import parse_type
 from ..protocols.wire.handshake import DIGESTS_MAX, Hello
 
@@ -119,6 +119,8 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
 
 def _arguments(slot: SlotDecl[Any], prop: Prop, former_types: Mapping[str, str]) -> list[str]:
     """Return the arguments of a property. Those of `unique` are fields, and may be renamed."""
+    if prop.name == "versioned" and retention_of(prop.args):  # a rolling deploy may change it
+        return []
     row = parse_type(slot.type_text).row.name if prop.name == "unique" else ""
     return [former_types.get(f"{row}.{arg}", str(arg)) for arg in prop.args]
 

@@ -11,8 +11,10 @@ if TYPE_CHECKING:
 
 
 async def sweep(app: App) -> None:
-    """Periodically delete expired entries and unused files, and build indexes, until cancelled."""
+    """Periodically delete expired rows, old versions and unused files, and build indexes."""
     import trio
+
+    from .history_upkeep import upkeeps_of
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(app.engine.maintain)
@@ -20,6 +22,8 @@ async def sweep(app: App) -> None:
             from .file_collector import FileCollector
 
             nursery.start_soon(FileCollector(app, app.files).run)
+        for upkeep in upkeeps_of(app):
+            nursery.start_soon(upkeep.run)
         while True:
             await trio.sleep(limits.SWEEP_SECONDS)
             app.call_metrics.mark()

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from ..base import limits
 from ..errors import UNAVAILABLE, too_many_bytes
 from ..model.migration_spec import FENCE, MIGRATIONS, STAGING, DropSpec, WrongVersion
-from ..model.slot_properties import SlotRules, rules_of
+from ..model.slot_properties import LOGS, SlotRules, is_history, rules_of
 from ..model.workflow_spec import NEW, RUNTIME
 from ..storage.entities import MachineLayout
 from ..storage.interface import KeyRange, Reader, TableHandle
@@ -87,6 +87,8 @@ class CellMigrations:
             number: [table for drop in migration.drops for table in self._tables_of(drop)]
             for number, migration in self.migrations.items()
         }
+        for group in self.dropped.values():  # Soma 0.6 has stored its progress without histories
+            group.sort(key=lambda table: is_history(table.name))
         tables = [table for slot in self.slots.values() for table in (slot.table, slot.log)]
         self.tables = [*tables, *(table for group in self.dropped.values() for table in group)]
         # The progress row stores errors, which may quote a row of an encrypted slot.
@@ -141,8 +143,7 @@ class CellMigrations:
         names = drop.tables(self.cell.soma_path)
         if drop.is_machine:
             return self._machine_tables(names, rules)
-        # All but the first table of a slot are logs.
-        return [self.cell.app.engine.table(name, rules, name != names[0]) for name in names]
+        return [self.cell.app.engine.table(name, rules, name.endswith(LOGS)) for name in names]
 
     def _machine_tables(self, names: list[str], rules: SlotRules) -> list[TableHandle]:
         """Return the tables of a dropped machine. Only the records of runs can be encrypted."""

@@ -27,7 +27,6 @@ from .old_form import old_form
 from .reader import MigratingReader
 from .row_types import RowTypes
 from .rule_check import affected_rules
-from .stamps import VERSION
 
 Changes = dict[str, TableEntry | None]
 """A transaction's writes to one key, by slot name."""
@@ -241,12 +240,12 @@ def _stored_writes(
 
 def _previous_versions(cell: CellMigrations, fence: Fence, transaction: Transaction) -> list[Write]:
     """Return the history records written to `versioned` slots, marked as already converted."""
-    tables = (cell.slots[name].versions for name in cell.converter.pending(fence.done))
+    histories = (cell.slots[name].history for name in cell.converter.pending(fence.done))
     return [
-        (table, key, TableEntry({**entry.value, VERSION: cell.version}))
-        for table in tables
-        if table is not None and table in transaction.writes
-        for key, entry in transaction.writes[table].data.items()
+        (history.table, key, TableEntry(history.migrated(entry.value, cell.version)))
+        for history in histories
+        if history is not None and history.table in transaction.writes
+        for key, entry in transaction.writes[history.table].data.items()
         if entry is not None
     ]
 

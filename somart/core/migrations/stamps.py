@@ -14,9 +14,6 @@ from __future__ import annotations
 from ..model.migration_spec import STAMP
 from ..values import Value, Variant
 
-VERSION = "migration"
-"""The field of a `versioned` slot's history record that has the last migration applied to it."""
-
 
 def stamped(value: Value, number: int) -> Value:
     """Return the stored form of a value that migration `number` has converted."""

@@ -16,14 +16,12 @@ A migration goes through these phases. A step processes one page of one table, o
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from ..errors import FAILURES
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import Transaction, prefetch
-from ..values.slot_keys import escaped, unescaped
+from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .backfill import Backfill
 from .cell_migrations import CellMigrations, TablePass, storage_problem, values_of
@@ -34,7 +32,8 @@ from .job_conversions import JobConversion, JobIsRunning
 from .leftover_jobs import leftover_job_passes
 from .rewrites import rewrite_passes
 from .rule_check import RuleVerdict
-from .stamps import VERSION, stamp_of, unstamped
+from .stamps import stamp_of, unstamped
+from .version_conversion import VersionConversion
 
 PROGRESS = "progress"
 """The key of the progress row."""
@@ -206,7 +205,7 @@ class MigrationStep:
             for key, _ in page:
                 self._transaction.write(table, key, None)
         elif phase == CONVERTING:  # The table has the history of a `versioned` slot.
-            self._convert_versions(table, page)
+            VersionConversion(self._cell, self._number).process(self._transaction, table, page)
         else:
             passes = _rewrite_passes(self._cell, progress)
             passes[progress.part - source_count].process(page)
@@ -293,34 +292,6 @@ class MigrationStep:
                         cell.slots[name].table, key, cell.entry(name, value, stored)
                     )
 
-    def _convert_versions(self, table: TableHandle, page: list[Item]) -> None:
-        """Convert a page of a `versioned` slot's history, by appending each record again.
-
-        A record that cannot be converted keeps its value.
-        """
-        cell = self._cell
-        number = self._number
-        transaction = self._transaction
-        # Soma 0.2.0 has started this migration, so nothing tells old records from new ones.
-        if number <= cell.history(transaction)["adopted"]:
-            return
-        slot = _versioned(cell, number)[table]
-        rekeys = [
-            step for step in self._migration.rewrites if (step.kind, step.source) == ("keys", slot)
-        ]
-        for position, entry in page:
-            if entry.value.get(VERSION, 0) >= number:
-                continue
-            record = {**entry.value, VERSION: number}
-            key = escaped(entry.value["key"])
-            with suppress(*FAILURES):  # it may be the value that an operator had to replace
-                rows = cell.converter.upgrade(key, {slot: record["value"]}, number - 1, number)
-                record["value"] = rows[slot]
-                for step in rekeys:
-                    record["key"] = unescaped(cell.converter.new_key(step, key, rows[slot]))
-            transaction.write(table, position, None)
-            transaction.write(table, cell.cell.app.engine.record_key(table), TableEntry(record))
-
     def _remove_stamps(self, table: TableHandle, page: list[Item]) -> None:
         """Remove the stamps up to this migration from a page. Those of later migrations stay."""
         for key, entry in page:
@@ -350,7 +321,7 @@ def tables_of(cell: CellMigrations, progress: MigrationProgress) -> list[TableHa
         CHECKING: sources + rewritten,
         WAITING: [],
         BACKFILLING: [],
-        CONVERTING: [*sources, *_versioned(cell, progress.number)],
+        CONVERTING: [*sources, *VersionConversion(cell, progress.number).tables()],
         CLEANING: sources + cell.dropped[progress.number],
         CONVERTING_JOBS: rewritten,
         REWRITING: rewritten,
@@ -381,11 +352,3 @@ def _job_passes(cell: CellMigrations, number: int) -> list[TablePass]:
         for step in migration.rewrites:
             passes += JobConversion(cell, number, step).passes()
     return passes
-
-
-def _versioned(cell: CellMigrations, number: int) -> dict[TableHandle, str]:
-    """Return the tables of the previous values that a migration converts, with their slots."""
-    migration = cell.migrations[number]
-    names = [step.source for step in migration.conversions if step.source == step.target]
-    tables = ((cell.slots[name].versions, name) for name in names + migration.rekeyed)
-    return {table: name for table, name in tables if table is not None}

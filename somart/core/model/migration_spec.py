@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from ..errors import SomaError
 from .program_spec import Prop
+from .slot_properties import CHANGES, LOGS
 from .stored_types import REMOVED
 from .workflow_spec import RUNTIME, generated_name
 
@@ -92,8 +93,8 @@ class DropSpec(NamedTuple):
         return f"#machine.{self.name}" if self.is_machine else self.name
 
     def tables(self, cell_path: str) -> list[str]:
-        """Return the names of its tables. All but the first of a slot are logs."""
-        suffixes = (".#history", ".#since") if self.is_machine else ("#log", "#versions")
+        """Return the names of its tables, that of its rows first."""
+        suffixes = (".#history", ".#since") if self.is_machine else (*LOGS, CHANGES)
         names = [f"{cell_path}.{self.stored}{suffix}" for suffix in ("", *suffixes)]
         if self.is_workflow:  # not the runs themselves: an unfinished one prevents the start
             names.append(f"{cell_path}.{generated_name(self.name, 'runs')}{RUNTIME}")

@@ -18,6 +18,12 @@ INDEXING = ("unique", "indexed")
 """The properties that declare an index. A rolling deploy may change them."""
 JUDGED_BY_SCHEMA = ("references", "expire_existing", "public")
 """The properties whose text may differ between the nodes of a cluster."""
+CHANGES, VERSION_LOG = "#changes", "#versions"
+"""The suffixes of the tables with a `versioned` slot's history, in formats 2 and 1."""
+LOGS = ("#log", VERSION_LOG)
+"""The suffixes of the tables of a slot that are logs."""
+MILLISECONDS = "ms"
+"""Follows the duration of `versioned`. Any other argument is ignored, as it has always been."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +41,8 @@ class SlotRules:
     max_key_bytes: int | None = None
     max_value_bytes: int | None = None
     max_element_bytes: int | None = None
-    keep_newest: int | None = None
-    """For a log: the store deletes the oldest records beyond this number."""
+    history_retention: int | None = None
+    """For how long a `versioned` slot keeps a value after it was replaced."""
     transient: bool = False
     """Whether rows are seldom read twice, so that they get only a small part of the cache."""
     binary: bool = False
@@ -85,6 +91,7 @@ def rules_of(props: Iterable[Prop]) -> SlotRules:
         persistent="persistent" in names,
         immutable="immutable" in names,
         versioned="versioned" in names,
+        history_retention=retention_of(args.get("versioned", ())),
         encrypted="encrypted" in names,
         ttl=_number(args.get("ttl")),
         retain=_number(args.get("retain")),
@@ -94,6 +101,21 @@ def rules_of(props: Iterable[Prop]) -> SlotRules:
         max_value_bytes=_number(args.get("max_value_bytes")),
         max_element_bytes=_number(args.get("max_element_bytes")),
     )
+
+
+def retention_of(args: tuple[Any, ...]) -> int | None:
+    """Return the duration among the arguments of `versioned`, if any."""
+    return _number(args) if args[1:] == (MILLISECONDS,) else None
+
+
+def history_rules(slot: SlotRules) -> SlotRules:
+    """Return the rules of the table with the versions of a slot."""
+    return SlotRules(slot.persistent, encrypted=slot.encrypted, transient=True)
+
+
+def is_history(table: str) -> bool:
+    """Return whether a table has versions, which do not count towards a transaction's limits."""
+    return table.endswith(CHANGES)
 
 
 def lifetime_of(props: Collection[Prop]) -> tuple[int | None, bool]:

@@ -12,12 +12,14 @@ from ..errors import SomaError
 from ..executor.transaction_loop import memory_only
 from ..http.access.idempotency import IdempotencyStore, purged_record
 from ..jobs.file_collector import FileCollector
+from ..jobs.history_upkeep import upkeeps_of
 from ..protocols.wire.messages import PURGE_STEPS, Command, Done
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.outbox.job_status import purged_status
 from ..txn.outbox.progress_log import purged_event
 from ..txn.slots.file_store import FILES
+from ..txn.slots.slot_history import SlotHistory, Version
 from ..txn.transaction import CURRENT, fetched
 
 if TYPE_CHECKING:
@@ -45,6 +47,9 @@ async def run_purge(
     """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after."""
     try:
         if step.name == PURGE_STEPS[0]:
+            for upkeep in upkeeps_of(app):
+                await upkeep.adopt_log()
+                await upkeep.remove_expired()
             for table, blank in _copies(app, idempotency_store):
                 await _blank_table(app, table, blank)
             await _delete_unused_files(app)
@@ -76,19 +81,17 @@ def _copies(app: App, idempotency_store: IdempotencyStore) -> Iterator[tuple[Tab
     """Yield the runtime's tables that may quote deleted data."""
     yield from ((table, purged_record) for table in idempotency_store.tables)
     yield from ((table, purged_status) for table in app.status_tables.values())
-    for table in dict.fromkeys(app.edit_log.tables.values()):
+    for table in app.edit_log.all_tables:
         yield table, app.edit_log.purged
     if app.progress:
         yield from ((table, purged_event) for table in app.progress.tables)
-    for cell in app.cells.values():
-        for decl in cell.soma_slots.values():
-            bound = getattr(cell, decl.attribute)
-            if (versions := getattr(bound, "local", bound).versions) is not None:
-                yield versions, partial(_version_if_live, bound.table)
+    for view in app.edit_log.views.values():
+        if (history := view.slot.history) is not None:
+            yield history.table, partial(_version_if_live, history)
 
 
-def _version_if_live(slot: TableHandle, version: dict[str, Any]) -> dict[str, Any] | None:
-    return None if CURRENT.get().get(slot, version["key"]) is None else version
+def _version_if_live(history: SlotHistory, version: Version) -> Version | None:
+    return version if history.current_row(CURRENT.get(), version) else None
 
 
 async def _blank_table(app: App, table: TableHandle, blank: Blank) -> None:

@@ -72,7 +72,7 @@ def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
         "Shop.brief": 1,
         "Shop.notes": 3,
         "Shop.prices": 1,
-        "Shop.prices#versions": 1,
+        "Shop.prices#changes": 1,
         "Shop.trail#log": 30,
     }
     assert inventory.total == 37

@@ -189,5 +189,5 @@ def test_previous_values_are_kept_under_timestamps() -> None:
     for value in (1, 2, 3):
         a.call("put", "prices", "k", value)
     a.notify(b)
-    history = b.engine.table("Shop.prices#versions", b.app.Shop.prices.rules)  # type: ignore[attr-defined]
+    history = b.engine.table("Shop.prices#changes", b.app.Shop.prices.rules)  # type: ignore[attr-defined]
     assert [entry.value["value"] for _, entry in history.items()] == [1, 2]

@@ -14,6 +14,7 @@ import trio
 
 from somart.core.base import limits
 from somart.core.errors import NO_QUORUM, SomaError
+from somart.core.jobs.history_upkeep import upkeeps_of
 from somart.core.storage.cursor import Cursor, count, exists, groups
 from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
@@ -335,12 +336,14 @@ async def records_are_in_the_order_of_their_commits(backend):
     assert [value for _, value in plain(found)] == ["began last", "began first"]
 
 
-async def a_bounded_log_keeps_its_newest_records(backend):
+async def a_row_keeps_its_newest_versions(backend):
     node = backend.first
     for number in range(9):
         await node.app.invoke("Shop", "keep", [number])
-    found = await node.run(lambda t: t.scan(node.cell.kept.local._history))
-    assert [entry.value["value"] for _, entry in found] == [5, 6, 7]
+    (upkeep,) = upkeeps_of(node.app)
+    await upkeep.trim_grown_rows()
+    records = await node.run(lambda t: t.scan(upkeep.history.table))
+    assert [entry.value.get("value", "gap") for _, entry in records] == ["gap", 5, 6, 7]
 
 
 LAWS = [
@@ -354,14 +357,14 @@ LAWS = [
     changes_reach_the_listeners_of_all_nodes,
     ids_are_unique_and_records_keep_their_order,
     records_are_in_the_order_of_their_commits,
-    a_bounded_log_keeps_its_newest_records,
+    a_row_keeps_its_newest_versions,
 ]
 
 
 @pytest.mark.parametrize("name", BACKENDS)
 def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch):
     """The laws share one start of the backend, which takes longer than all of them."""
-    monkeypatch.setattr(limits, "VERSIONS_PER_SLOT", 3)
+    monkeypatch.setattr(limits, "VERSIONS_PER_ROW", 3)
     set_up = Slot.index
 
     def with_indexes(slot, machine):

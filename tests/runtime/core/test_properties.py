@@ -9,8 +9,10 @@ from typing import Any
 
 import apsw
 import pytest
+import trio
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
+from somart.core.jobs.history_upkeep import upkeeps_of
 from somart.core.model.slot_properties import PLAIN
 from somart.core.txn.transaction import CURRENT
 from tests.runtime.core.gauge_program import Clock
@@ -241,7 +243,7 @@ def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> N
     do(app, lambda s: s.delete("k"))
     app.close()
     connection = apsw.Connection(str(tmp_path / "data" / "soma.db"))
-    rows = connection.execute('SELECT value FROM "C_s_versions"').fetchall()
+    rows = connection.execute('SELECT value FROM "C_s_changes" ORDER BY key').fetchall()
     connection.close()
     assert [value for (value,) in rows] == [
         '{"key":"k","value":1,"replaced_at":1700000000000}',
@@ -252,11 +254,13 @@ def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> N
 def test_the_oldest_versions_are_deleted_first(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("somart.core.base.limits.VERSIONS_PER_SLOT", 3)
+    monkeypatch.setattr("somart.core.base.limits.VERSIONS_PER_ROW", 3)
     app = opened(Prop("versioned"))
     do(app, lambda s: [s.set("k", number) for number in range(10)])
-    kept = do(app, lambda s: CURRENT.get().scan(s._history))
-    assert [entry.value["value"] for _, entry in kept] == [6, 7, 8]
+    (upkeep,) = upkeeps_of(app)
+    trio.run(upkeep.trim_grown_rows)
+    kept = do(app, lambda s: CURRENT.get().scan(s.history.table))
+    assert [entry.value.get("value", "gap") for _, entry in kept] == ["gap", 6, 7, 8]
 
 
 # --- encryption ----------------------------------------------------------------------------------

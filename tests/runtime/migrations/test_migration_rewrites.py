@@ -91,7 +91,7 @@ def test_everything_is_converted_before_the_program_serves(backend, request, cap
                 found = [arguments_for(app, job, app.Shop.soma_handlers["_bill"]) for job in jobs]
                 found.sort(key=lambda args: int(args[1]["total"]))
                 assert found == [[True, note] for note in shown(count)[2]]
-                versions = await rows_of(app, app.migrations.cells[0].slots["stock"].versions)
+                versions = await rows_of(app, app.migrations.cells[0].slots["stock"].history.table)
                 assert [one["value"] for one in versions] == [70] * count
                 assert await calls("stop") == ["waiting", "cancelled"]
 
@@ -163,7 +163,7 @@ def test_previous_values_are_converted_once_beside_writes(tmp_path):
     with opened(shop(slot, TIMES), tmp_path) as app:
         while step(app):
             call(app, "put", "a", 300)
-        assert {one["value"] for one in stored(app, "rows#versions").values()} == {100, 200, 300}
+        assert {one["value"] for one in stored(app, "rows#changes").values()} == {100, 200, 300}
 
 
 @pytest.mark.parametrize("runs_the_first", [False, True])

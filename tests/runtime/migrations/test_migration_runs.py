@@ -361,9 +361,9 @@ def test_a_drop_deletes_previous_values(tmp_path):
         for _ in range(2):
             call(app, "like", "a")
     with opened(NEW, tmp_path) as app:
-        assert stored(app, "likes#versions")
+        assert stored(app, "likes#changes")
         finish(app)
-        assert stored(app, "likes#versions") == {}
+        assert stored(app, "likes#changes") == {}
 
 
 def test_a_conversion_sees_renamed_fields_and_defaults(data):

@@ -89,7 +89,7 @@ def test_previous_values_without_an_author_are_shown_and_converted(tmp_path):
     with opened(shop(slot), tmp_path) as app:
         with app.transaction():  # no call, so the record is like those of version 0.5.0
             app.Shop.rows.local.set(1, 2)
-        assert list(map(list, stored(app, "rows#versions").values())) == [
+        assert list(map(list, stored(app, "rows#changes").values())) == [
             ["key", "value", "replaced_at"]
         ]
         save(app, "1", _value="3")

@@ -145,7 +145,7 @@ async def final_state(program, app):
     def values(slot, suffix):
         cell = next(cell for cell in app.cells.values() if slot in cell.soma_slots)
         name, rules = f"{cell.soma_path}.{slot}{suffix}", getattr(cell, slot).rules
-        table = app.engine.table(name, rules, log=bool(suffix))
+        table = app.engine.table(name, rules, log=suffix == "#log")
         return [entry.value for _, entry in CURRENT.get().scan(table)]
 
     async def read():

@@ -15,7 +15,6 @@ from somart.cluster.strong import transactions
 from somart.cluster.strong.local_half import LocalHalves
 from somart.cluster.strong.pending_writes import PendingWrites
 from somart.core.backends.sqlite.index_tables import IndexTables
-from somart.core.backends.tables import log_tables
 from somart.core.jobs import resumable_runs
 from somart.core.jobs.resumable_runs import ResumableRuns
 from somart.core.jobs.served_ticks import ServedTicks
@@ -27,6 +26,7 @@ from somart.core.txn.machines import entity_state_machine
 from somart.core.txn.machines.arrivals import arrival_key
 from somart.core.txn.outbox import job_outbox
 from somart.core.txn.outcomes.caught_failures import result_of
+from somart.core.txn.slots import slot_history
 from somart.core.txn.slots.slot import Slot
 from somart.core.txn.slots.slot_rows import SlotRows
 from somart.core.txn.transaction import CURRENT
@@ -166,10 +166,10 @@ def local_half_is_dropped(patch):
 
 
 @bug("raft-1", "versions: ", first=8)
-def strong_versions_are_unbounded(patch):
-    """Old values of a strong `versioned` slot are never deleted."""
-    plain = log_tables._trim
-    patch.setattr(log_tables, "_trim", lambda table, *rest: table.strong or plain(table, *rest))
+def versions_overwrite_each_other(patch):
+    """All versions of a row get the same key."""
+    plain, position = slot_history.version_key, slot_history.Position(1, 1, "")
+    patch.setattr(slot_history, "version_key", lambda row, _: plain(row, position))
 
 
 @bug("raft-1", "[outside] handler writes nothing", first=10)

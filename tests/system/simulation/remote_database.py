@@ -152,6 +152,4 @@ class RemoteDatabase:
                     for _, to, at, c, n in entry.transitions
                 ]
                 self.histories.setdefault((table.name, key), []).extend(steps)
-        if (most := table.rules.keep_newest) is not None:
-            rows = {key: rows[key] for key in sorted(rows)[-most:]}
         return rows

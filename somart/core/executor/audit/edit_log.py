@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from itertools import count, islice
 from typing import Any, NamedTuple
 
-from ...backends.placement import EDITS, EPHEMERAL_EDITS, LOCAL_EDITS
+from ...backends.placement import EDITS, EPHEMERAL_EDITS, LOCAL_EDITS, inherited_edit_tables
 from ...base import limits
 from ...base.key_digest import key_digest
 from ...model.slot_properties import SlotRules
@@ -48,6 +48,12 @@ class EditLog:
         self._app = app
         self.views = slot_views(cells)
         self.tables = {view: self._declare(view) for view in self.views.values()}
+        inherited = [
+            self._table(name, app.is_persistent(cell))
+            for cell in cells.values()
+            for name in inherited_edit_tables(app.spec, type(cell))
+        ]
+        self.all_tables = list(dict.fromkeys([*self.tables.values(), *inherited]))
         self._sequence = count()
 
     def _declare(self, view: SlotView) -> TableHandle:
@@ -61,8 +67,11 @@ class EditLog:
         else:
             is_local = any(prop.name == "local" for prop in view.decl.props)
             suffix = LOCAL_EDITS if is_local else EDITS
+        return self._table(view.cell.soma_path + suffix, is_persistent)
+
+    def _table(self, name: str, is_persistent: bool) -> TableHandle:
         rules = SlotRules(is_persistent, ttl=limits.EDIT_RETENTION_MS, transient=True)
-        return self._app.engine.table(view.cell.soma_path + suffix, rules)
+        return self._app.engine.table(name, rules)
 
     def pending_writes(self) -> Iterator[tuple[SlotView, Key, TableEntry | None]]:
         """Yield the keyed rows of slots that the current transaction writes or deletes."""
@@ -119,8 +128,9 @@ class EditLog:
             **author._asdict(),
             **change,
         }
-        # The values of a slot with a `ttl` must not outlive it here.
-        lifetime = min(limits.EDIT_RETENTION_MS, view.slot.rules.ttl or limits.EDIT_RETENTION_MS)
+        # The values of a slot must not outlive its `ttl`, or its history, here.
+        rules = view.slot.rules
+        lifetime = min(filter(None, (limits.EDIT_RETENTION_MS, rules.ttl, rules.history_retention)))
         position = f"{at:015} {next(self._sequence):09} {self._app.new_key()[:8]}"
         entry = TableEntry(record, at, at + lifetime)
         CURRENT.get().write(self.tables[view], _prefix(view, key) + position, entry)
@@ -129,8 +139,18 @@ class EditLog:
         """Return the newest records of a stored key, or the `BULK` ones for None, newest first."""
         prefix = _prefix(view, key)
         newest = KeyRange(prefix, f"{prefix}~", limit, last=True)
-        rows = CURRENT.get().scan(self.tables[view], newest)
-        return [entry.value for _, entry in reversed(rows) if _applies(view, entry.value)]
+        own = self.tables[view]
+        has_moved = view.decl.table.rpartition(".")[0] != view.cell.soma_path
+        tables = self.all_tables if has_moved else [own]
+        pages = gather(partial(CURRENT.get().scan, table, newest) for table in tables)
+        records = {
+            # Each cell numbers its own migrations, and this cell's have all followed the move.
+            position: entry.value if table is own else {**entry.value, "migration": 0}
+            for table, page in zip(tables, pages, strict=True)
+            for position, entry in page
+        }
+        latest = (records[position] for position in sorted(records, reverse=True)[:limit])
+        return [record for record in latest if _applies(view, record)]
 
     def purged(self, record: Record | bytes) -> Record | bytes | None:
         """Return what `soma purge` leaves of a record: no values, and nothing of a deleted row."""
@@ -194,8 +214,8 @@ def _version_times(view: SlotView) -> dict[str, int]:
 
     An edit record gets the same time, by which a row's history tells that both are one change.
     """
-    writes, versions = CURRENT.get().writes, view.slot.versions
-    if versions is None or versions not in writes:
+    writes, history = CURRENT.get().writes, view.slot.history
+    if history is None or history.table not in writes:
         return {}
-    entries = filter(None, writes[versions].data.values())
+    entries = filter(None, writes[history.table].data.values())
     return {entry.value["key"]: entry.value["replaced_at"] for entry in entries}

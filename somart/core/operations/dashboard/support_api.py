@@ -12,6 +12,7 @@ from ...base.log_escaping import printable
 from ...errors import SomaError
 from ...executor.audit.slot_view import KEY, VALUE, Row, SlotView, display_text
 from ...http.messages.message import RequestRejected
+from ...jobs.history_upkeep import HistoryUpkeep
 from ...txn.transaction import CURRENT
 from ...values import text
 from ..support.foreign_keys import ForeignKeys
@@ -130,6 +131,12 @@ def _shortened(shown: str | None, longest: int) -> str | None:
     return f"{shown[:longest]}…" if shown and len(shown) > longest else shown
 
 
+async def _adopt_log(app: App, view: SlotView) -> None:
+    """Move the versions that an earlier release has stored, so that only one format is read."""
+    if view.slot.history is not None:
+        await HistoryUpkeep(app, view.cell, view.slot.history).adopt_log()
+
+
 async def _bulk_writes(app: App, view: SlotView) -> Any:
     return await app.run(view.cell, False, app.edit_log.records, (view, None, _BULK_WRITES))
 
@@ -142,6 +149,7 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
         row = view.get(CURRENT.get(), stored)
         return stored, row, None if row is None or lock else row_version(app, view, row)
 
+    await _adopt_log(app, view)
     stored, row, version = await app.run(view.cell, False, read)
     key, fields = view.key(stored), view.shown(row)
     references = ForeignKeys(app, view)
@@ -154,7 +162,7 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
         "parents": references.parents(key, fields),
         "children": references.children(key, fields),
         "bulk_writes": await _bulk_writes(app, view),
-        **await row_history(app, view, stored, row),
+        **await app.run(view.cell, False, row_history, (app, view, stored)),
     }
 
 

@@ -10,54 +10,68 @@ from ...context.call_context import BY_HAND
 from ...executor.audit.edit_log import Record, describe_change
 from ...executor.audit.masking import MASK
 from ...executor.audit.slot_view import VALUE, Row, SlotView
-from ...storage.hints import checkpoint
-from ...storage.interface import KeyRange
-from ...storage.rows import TableEntry
+from ...storage.rows import Item, TableEntry
+from ...txn.slots.slot_history import LOG_START, Position, Version, newest, row_prefix
+from ...txn.transaction import CURRENT
 from ...values.slot_keys import unescaped
-from .row_search import read_page
 
 if TYPE_CHECKING:
     from ...executor.app import App
 
 
-async def row_history(app: App, view: SlotView, key: str, row: Row | None) -> dict[str, Any]:
-    """Return the newest changes of the `row` under a stored key, and whether there are more."""
-    most = limits.CHANGES_SHOWN
-    edits = await app.run(view.cell, False, app.edit_log.records, (view, key, most + 1))
-    changes = []
+def row_history(app: App, view: SlotView, key: str) -> dict[str, Any]:
+    """Return the newest changes of the row under a stored key, and what is known of older ones."""
+    most, transaction, history = limits.CHANGES_SHOWN, CURRENT.get(), view.slot.history
+    edits = app.edit_log.records(view, key, most + 1)
+    records, log_start, retained_from = [], None, 0
+    if history is not None:
+        records = transaction.scan(history.table, newest(row_prefix(unescaped(key)), most + 1))
+        log_start = transaction.get(history.table, LOG_START)
+        retained_from = history.retained_from()
+    # This leaves out a gap too, and what has expired but has not been removed yet.
+    retained = [(name, entry) for name, entry in records if Position.of(name).at >= retained_from]
+    edits = [edit for edit in edits if edit["at"] >= retained_from]
+    changes = _changes(view, view.get(transaction, key), retained, edits)
+    return {
+        "history": changes[:most],
+        "has_more_history": len(changes) > most or len(retained) < len(records),
+        "has_removed_history": len(retained) < len(records),
+        "history_retention": history and history.retention,
+        "history_complete_since": log_start and log_start.value,
+    }
+
+
+def _changes(
+    view: SlotView, row: Row | None, versions: list[Item], edits: list[Record]
+) -> list[Record]:
+    """Merge the two records of what has led to a `row`, newest first."""
+    changes, edits, rules = [], list(edits), view.slot.rules
     newer = row
-    for version in (await _versions(app, view, key))[: most + 1]:
-        older = view.row(TableEntry(version["value"]))
+    for name, entry in reversed(versions):
+        version = entry.value
+        older = replaced_row(view, version)
         change = describe_change(view, older, None if version.get("deleted") else newer)
-        if (view.slot.rules.ttl or view.slot.rules.evict) and not version.get("deleted"):
-            # What this change stored may have expired, which leaves no record.
-            change = describe_change(view, older, None) | {"action": "replaced"}
+        # What this change stored may have expired, which leaves no record.
+        is_result_unknown = (rules.ttl or rules.evict) and not version.get("deleted")
+        if is_result_unknown:
+            action = "created" if older is None else "replaced"
+            change = describe_change(view, older, None) | {"action": action}
         at, handler = version["replaced_at"], version.get("handler")
         change |= {"at": at, "by": version.get("by"), "via": handler}
-        edit = next((edit for edit in edits if edit["at"] == at), None)
-        if edit is not None and handler == BY_HAND:
-            edits.remove(edit)
-            change |= {"by": edit["by"], "via": edit["via"]}
-            if change["action"] == "replaced" and not view.slot.rules.encrypted:
-                change = edit
-        changes.append(change)
+        if handler == BY_HAND:
+            change["via"] = None  # the author of a backfill or an import names it already
+            if edit := next((edit for edit in edits if edit["at"] == at), None):
+                edits.remove(edit)
+                change |= {"by": edit["by"], "via": edit["via"]}
+                if is_result_unknown and not rules.encrypted:
+                    change = edit
+        changes.append({**change, "id": None if older is None else name})
         newer = older
-    if view.slot.rules.encrypted:  # it may not have been when these were recorded
+    if rules.encrypted:  # it may not have been when these were recorded
         edits = [{**edit, "fields": [[VALUE, MASK, MASK]]} for edit in edits]
-    changes = sorted([*changes, *edits], key=itemgetter("at"), reverse=True)
-    return {"history": changes[:most], "has_more_history": len(changes) > most}
+    return sorted([*changes, *edits], key=itemgetter("at"), reverse=True)
 
 
-async def _versions(app: App, view: SlotView, key: str) -> list[Record]:
-    """Return the previous values of a key, newest first. The store bounds their table."""
-    table, wanted = view.slot.versions, unescaped(key)
-    if table is None:
-        return []
-    versions = []
-    rest = KeyRange(limit=limits.SCAN_PAGE_ROWS)
-    while page := await app.run(view.cell, False, read_page, (table, rest)):
-        versions += [entry.value for _, entry in page if entry.value["key"] == wanted]
-        rest = rest._replace(after=page[-1][0])
-        await checkpoint()
-    # A migration appends the records that it converts, so their positions are not enough.
-    return sorted(versions, key=itemgetter("replaced_at"))[::-1]
+def replaced_row(view: SlotView, version: Version) -> Row | None:
+    """Return the row as it was before a change, or None if that has created it."""
+    return view.row(TableEntry(version["value"])) if "value" in version else None

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import cached_property, partial, partialmethod
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
 from ... import ops
-from ...base import limits
-from ...context.call_context import BY_HAND
 from ...errors import (
     FAILURES,
     REQUIRE_FAILED,
@@ -47,6 +44,7 @@ from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
 from .released_queries import released_index, released_query
+from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
 from .unique_fields import UniqueFields
@@ -85,10 +83,7 @@ class Slot(ReleasedMethods):
         self.rules = rules_of(decl.props)
         self._table = engine.table(base, self.rules)
         self._log = engine.table(f"{base}#log", self.rules, log=True)
-        self._history: TableHandle | None = None
-        if self.rules.versioned:
-            rules = replace(self.rules, keep_newest=limits.VERSIONS_PER_SLOT)
-            self._history = engine.table(f"{base}#versions", rules, log=True)
+        self.history = SlotHistory(self._table, cell) if self.rules.versioned else None
         self._clock = engine.clock
         self._record_key = engine.record_key
         self._sums = self._table.merges_increments and not (
@@ -244,11 +239,6 @@ class Slot(ReleasedMethods):
     def log(self) -> TableHandle:
         """The table of records added by `append`."""
         return self._log
-
-    @property
-    def versions(self) -> TableHandle | None:
-        """The table of replaced values, if the slot is `versioned`."""
-        return self._history
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -505,7 +495,7 @@ class Slot(ReleasedMethods):
 
     def needs_value(self, deletes: bool) -> bool:
         """Return whether `has`, or with `deletes` a deletion, depends on the value of its row."""
-        if deletes and (self._indexes_values or self.cascade or self._history is not None):
+        if deletes and (self._indexes_values or self.cascade or self.history is not None):
             return True
         return self.policy is not None and self.policy.needs_values(deletes)
 
@@ -593,10 +583,9 @@ class Slot(ReleasedMethods):
         elif self.rules.immutable:
             what = self._call_text("set", key)
             raise require_failed(f"slot '{self.name}' is immutable: {what} refused, the key exists")
-        else:
-            self._save_version(transaction, key, old)
-            if self._evicts:
-                transaction.touch(self._table, key)
+        elif self._evicts:
+            transaction.touch(self._table, key)
+        self._save_version(transaction, key, old)
         self._add(transaction, self._table, key, self._entry(value, make), old is None)
 
     @staticmethod
@@ -634,19 +623,10 @@ class Slot(ReleasedMethods):
             )
 
     def _save_version(
-        self, transaction: Transaction, key: str, old: TableEntry, is_deletion: bool = False
+        self, transaction: Transaction, key: str, old: TableEntry | None, is_deletion: bool = False
     ) -> None:
-        if self._history is None:
-            return
-        record = {"key": unescaped(key), "value": old.value, "replaced_at": self._clock()}
-        if is_deletion:
-            record["deleted"] = True
-        if (cause := transaction.cause) is not None:
-            # For other calls, `cause.by` may be a client's address, which is not to be stored.
-            user = None if cause.origin is None else cause.origin.user
-            record["by"] = cause.by if cause.handler == BY_HAND else user
-            record["handler"] = cause.handler
-        transaction.write(self._history, self._record_key(self._history), TableEntry(record))
+        if self.history is not None:
+            self.history.save(transaction, key, old, is_deletion)
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:

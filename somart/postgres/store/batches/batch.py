@@ -170,7 +170,7 @@ class RowWrites:
     def __init__(self, writes: Mapping[PostgresTable, Mapping[Key, Write]]) -> None:
         self.stored: list[tuple[Any, ...]] = []
         self.deleted: list[tuple[int, bytes]] = []
-        self.logs: list[dict[str, int | None]] = []
+        self.logs: list[dict[str, int]] = []
         for table, by_key in writes.items():
             # New records come last, and get their numbers. A rewritten one keeps its own.
             new = {key: x for key, x in by_key.items() if x.is_new_record} if table.log else {}
@@ -352,9 +352,9 @@ def notify_changes(batch: Batch) -> None:
                 table.notify(key)
 
 
-def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | None]:
+def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int]:
     """Describe the new records of a log, which follow `first` other rows in the arguments."""
-    return {"t": table.id, "first": first, "count": number, "keep": table.rules.keep_newest}
+    return {"t": table.id, "first": first, "count": number}
 
 
 def _columns(rows: Sequence[tuple[Any, ...]], *types: Callable[[Any], Array]) -> list[Array]:

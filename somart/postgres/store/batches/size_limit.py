@@ -9,6 +9,7 @@ from itertools import chain
 from ....core.base import limits
 from ....core.base.byte_sizes import EXAMPLE, bytes_of
 from ....core.errors import SomaError, too_large, type_error
+from ....core.model.slot_properties import is_history
 from ....core.storage.rows import Key, TableEntry
 from ....core.storage.value_codec import encode
 from ....core.txn.transaction import CURRENT, Transaction
@@ -36,7 +37,7 @@ class SizeLimit:
     def check_running(self, table: RemoteTable, count: int) -> None:
         """See `TableHandle.on_many`. A loop must fail before its own rows fill the memory."""
         transaction = None if count % SAMPLED_ROWS else CURRENT.get(None)
-        if transaction is None or not _is_limited(transaction):
+        if transaction is None or not _is_limited(transaction) or is_history(table.name):
             return
         pending = transaction.writes.get(table)
         if pending and len(pending.data) == count != pending.sampled_at:
@@ -50,7 +51,7 @@ class SizeLimit:
         """Correct the estimates, since a sample alone must not reject a transaction."""
         meter = SizeMeter(self, transaction)
         for table, pending in transaction.writes.items():
-            if isinstance(table, RemoteTable):
+            if isinstance(table, RemoteTable) and not is_history(table.name):
                 before = meter.size
                 for row in pending.data.items():
                     meter.add(_pending_size(table, *row))
@@ -72,6 +73,8 @@ class SizeMeter:
 
     def counted(self, write: Write) -> Write:
         """Add a row. Most commits are small, and need not compute the entries that stay."""
+        if is_history(write.table.name):
+            return write
         indexes = write.table.declared if self._rows >= SAMPLED_ROWS else ()
         self.add(_size(write.key, len(write.content), map(write.entries, indexes)))
         return write

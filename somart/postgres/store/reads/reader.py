@@ -16,6 +16,7 @@ from ....core.backends.tables.reader import TableReader
 from ....core.backends.tables.table import Table
 from ....core.base import limits
 from ....core.errors import UNAVAILABLE, SomaError
+from ....core.model.slot_properties import VERSION_LOG
 from ....core.storage.fetching import Missing
 from ....core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
 from ....core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
@@ -419,7 +420,8 @@ class PostgresReader:
         """Return where a range is cached, unless writes alone do not determine its result."""
         table, rules = request.table, request.table.rules
         if request.form == "count":
-            is_cached = rules.ttl is None and rules.evict is None and rules.keep_newest is None
+            is_trimmed = table.name.endswith(VERSION_LOG)  # by the commits of Soma 0.6
+            is_cached = rules.ttl is None and rules.evict is None and not is_trimmed
         else:
             is_cached = request.form in ("rows", "keys") and request.limit != 0 and not table.log
         if self.cache is None or not is_cached or request.is_narrowed:

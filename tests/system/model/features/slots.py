@@ -1,12 +1,12 @@
 """A slot with a random combination of `ttl`, `capacity`, `evict`, `immutable`, `versioned` and an
 invariant."""
 
+from collections import Counter
+
 from tests.system.model.features.base import Feature, Rejected, expect, operation
 
 VERSIONS = 4
-"""The number of previous values that a `versioned` slot retains while the model tests run."""
-VERSIONS_SLACK = 24
-"""How many more it may hold, because concurrent transactions delete the same old versions."""
+"""The number of previous values that a `versioned` row retains while the model tests run."""
 
 
 class Slot(Feature):
@@ -21,7 +21,7 @@ class Slot(Feature):
         self.immutable = not (self.evicts or self.versioned) and rng.random() < 0.4
         self.max_total = rng.choice([None, None, 18])
         self.reads_clock = self.ttl is not None
-        self.inspected_tables = [(name, "#versions")] if self.versioned else []
+        self.inspected_tables = [(name, "#changes")] if self.versioned else []
         self.rows = {}
         """Each key's value and time of writing, in the order of insertion."""
         self.versions = []
@@ -103,11 +103,12 @@ class Slot(Feature):
     def check_end(self, now, tables):
         if not self.versioned:
             return
-        stored = [[record["key"], record["value"]] for record in tables[self.name, "#versions"]]
-        count, replaced = len(stored), len(self.versions)
-        expect(
-            min(replaced, VERSIONS) <= count <= VERSIONS + VERSIONS_SLACK,
-            f"versions: {self.name} retains {count} of {replaced}, and the limit is {VERSIONS}",
-        )
-        latest = self.versions[replaced - count :]
-        expect(stored == latest, f"versions: {self.name} retains {stored} instead of {latest}")
+        records = [record for record in tables[self.name, "#changes"] if "value" in record]
+        for key in {key for key, _ in self.versions} | {record["key"] for record in records}:
+            # Versions are in the order of their nodes' clocks, and are trimmed in the background.
+            stored = Counter(record["value"] for record in records if record["key"] == key)
+            replaced = Counter(value for row, value in self.versions if row == key)
+            expect(
+                stored <= replaced and stored.total() >= min(replaced.total(), VERSIONS),
+                f"versions: {self.name} retains {stored} of {replaced} for {key}",
+            )

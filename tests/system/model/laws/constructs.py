@@ -98,7 +98,8 @@ def narrow_results(program, rng):
 def typed_slots(program, rng):
     """A slot whose values need not be records, with a key type of its own."""
     key, value = program.draw_key("at"), program.draw_type()
-    properties = rng.choice([[], ["versioned"], ["immutable"], ["ttl(1d)"]])
+    versioned = "versioned" if len(key) == 1 else "versioned(90d)"
+    properties = rng.choice([[], [versioned], ["immutable"], ["ttl(1d)"]])
     program.add_slot("extras", _map_of(key, value), *properties, cell="Extras")
     at = tuple_of(list(key))
     body = f"let same = «extras[{at}]» == value\nextras.set({at}, «value»)\nsame"
