@@ -86,6 +86,15 @@ def stream_backup(source: NodeEndpoint | DatabaseUrl, key_file: Path | None) -> 
     return 0
 
 
+def confirm_backup(source: NodeEndpoint | DatabaseUrl) -> None:
+    """Tell a node that its backup is written, for its metric. The backup is valid regardless."""
+    from ..core.protocols.wire.messages import BACKED_UP, Command, Done
+    from .cluster import query_node
+
+    if isinstance(source, NodeEndpoint):
+        query_node(source, Command(BACKED_UP), Done, [])
+
+
 def _report_failure(source: NodeEndpoint | DatabaseUrl, error: Exception) -> int:
     name = source.address if isinstance(source, NodeEndpoint) else source
     print_error(f"cannot back up {name}: {reason_of(error)}")

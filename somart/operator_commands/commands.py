@@ -108,7 +108,7 @@ def _administer(given: SimpleNamespace, launcher: Launcher, name: str, member: s
     *_BUS,
 )
 def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .backup import back_up, stream_backup
+    from .backup import back_up, confirm_backup, stream_backup
 
     source: NodeEndpoint | DatabaseUrl
     address = given.address
@@ -120,11 +120,15 @@ def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
     else:
         source = _endpoint(given, launcher)
     if given.output != "-":
-        return back_up(source, given.output, given.key_file)
-    if sys.stdout.isatty():  # a terminal changes the line ends, and mixes in the messages
+        code = back_up(source, given.output, given.key_file)
+    elif sys.stdout.isatty():  # a terminal changes the line ends, and mixes in the messages
         remedy = "redirect it, and use `exec` without -t (Compose: with -T)"
         raise UsageError(f"standard output is a terminal: {remedy}", "--output")
-    return stream_backup(source, given.key_file)
+    else:
+        code = stream_backup(source, given.key_file)
+    if code == 0:
+        confirm_backup(source)
+    return code
 
 
 @_command(

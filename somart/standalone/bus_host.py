@@ -16,12 +16,13 @@ from ..core.node.backend_interface import Listeners, StartupError, advertised_ad
 from ..core.node.data_commands import run_data_command
 from ..core.node.options import DEFAULT_HOST, MAX_PORT
 from ..core.node.single_node import NodeAddresses
+from ..core.operations.last_backup import record_backup
 from ..core.operations.status.error_stats import TROUBLES
 from ..core.operations.status.node_overview import deploy_status
 from ..core.protocols.wire.clocks import SystemClock
 from ..core.protocols.wire.cluster_options import BUS_OFFSET, join_address
 from ..core.protocols.wire.handshake import Hello
-from ..core.protocols.wire.messages import DATA_COMMANDS, Command, Done, Status
+from ..core.protocols.wire.messages import BACKED_UP, DATA_COMMANDS, Command, Done, Status
 from ..core.protocols.wire.transport_security import bus_security_of, check_bus_security
 
 if TYPE_CHECKING:
@@ -110,6 +111,7 @@ class BusHost:
         rng = random.Random(instance)
         me = Hello("link", self.name, instance, self.addresses.bus, self.addresses.http)
         app.links = Links(app, me, config=config, protection=protection, rng=rng, log=log.line)
+        app.serves_backups = True
         member = member or BusMember(me, None, None, lambda _table: False)
         self.bus = Bus(
             member.hello,
@@ -138,6 +140,12 @@ class BusHost:
     ) -> Done | Status:
         if command.name == TROUBLES:
             return Status(self._dashboard.error_report())
+        if command.name == BACKED_UP:
+            try:
+                record_backup(app)
+            except OSError as error:
+                self._context.log.line(f"warning: cannot record the time of a backup: {error}")
+            return Done("")
         if command.name in JOB_COMMANDS:
             return await run_job_command(app, command)
         if command.name in DATA_COMMANDS:

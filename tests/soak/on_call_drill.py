@@ -41,6 +41,7 @@ BEGAN = time.monotonic()
 
 
 wait_patiently = partial(wait_until, seconds=WAIT_SECONDS, pause=1)
+NO_BACKUPS = 'alertname!="SomaBackupOverdue"'  # the drill schedules none
 
 
 def fetch(url, body=None, token=""):
@@ -288,7 +289,7 @@ class Drill:
         return fetch(f"http://{self._prometheus}:9090/api/v1/query", form)[1]["data"]["result"]
 
     def alerts(self, job):
-        firing = self.query(f'ALERTS{{job="{job}",alertstate="firing"}}')
+        firing = self.query(f'ALERTS{{job="{job}",alertstate="firing",{NO_BACKUPS}}}')
         return {series["metric"]["alertname"] for series in firing}
 
 
@@ -307,7 +308,7 @@ def main():
             if run.exception() is not None:
                 desk.say(f"FAILED: {run.exception()!r}")
         assert drill.query('soma_ready{job="healthy"} == 1')
-        false_alerts = drill.query('max_over_time(ALERTS{job="healthy"}[1h])')
+        false_alerts = drill.query(f'max_over_time(ALERTS{{job="healthy",{NO_BACKUPS}}}[1h])')
         assert not false_alerts, false_alerts
         assert (healthy.state()["verdict"]["word"], healthy.sentry.events) == ("Healthy", [])
         healthy.say("no alert was pending or fired, and Sentry has no event")

@@ -150,6 +150,8 @@ class App:
         """The `Doubles` of an app under test."""
         self.bulk_import: Any = None
         """The `BulkImport`, once `soma import` has needed it."""
+        self.serves_backups = False
+        """Whether `soma backup` reads from this node, and not from a database."""
         self.links: Any = None
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)

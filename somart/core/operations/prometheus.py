@@ -18,6 +18,7 @@ from ..model.retry_policy import DONE, FAILED
 from ..model.step_labels import handler_label
 from ..model.workflow_spec import is_generated
 from ..txn.outcomes.call_metrics import BOUNDS, HandlerMetrics, HandlerName
+from .last_backup import last_backup_time
 from .status.node_overview import (
     count_dead_letters,
     count_jobs,
@@ -68,6 +69,10 @@ def _machinery(app: App) -> Iterator[MetricFamily]:
         text = "Migrations that have stopped at a row or a rule."
         stopped = sum(status["phase"] == "failed" for status in app.migrations.status.values())
         yield MetricFamily("soma_stopped_migrations", GAUGE, text, [MetricSample(stopped)])
+    if (backed_up := last_backup_time(app)) is not None:
+        name = "soma_last_backup_timestamp_seconds"
+        text = "When the last backup of this node was complete, or 0."
+        yield MetricFamily(name, GAUGE, text, [MetricSample(backed_up)])
 
 
 def _stored_data(app: App, hints: Reader) -> list[MetricFamily]:

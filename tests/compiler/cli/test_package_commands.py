@@ -107,30 +107,53 @@ class Container:
 
     def scheduled_backups(self, *platforms: str) -> list[Path]:
         """Run the scheduled command of these platforms or of all, and return the files."""
-        scripts = {"compose": self._cron_line(), "pod": self._cron_job(), "unit": self._unit()}
+        scripts = {"compose": self._cron_line, "pod": self._cron_job, "unit": self._unit}
+        names = platforms or [*scripts]
+        scripts["docker"] = self._docker_cron_line
+        rclone = self.folder / "tools" / "rclone"
+        rclone.parent.mkdir(exist_ok=True)
+        rclone.write_text('#!/bin/sh\nshift $(($# - 2)); mkdir "$2" && cp "$1"/*.json "$2"\n')
+        rclone.chmod(0o700)
         files = []
-        for name in platforms or scripts:
-            script = re.sub("/run/secrets|/etc/app|%d", str(self.folder), scripts[name])
-            done = self.shell(f"mkdir -p {name}/backups && cd {name} && {script}")
+        for name in names:
+            remote = self.folder / f"{name}-remote"
+            script = re.sub("/run/secrets|/etc/app|%d", str(self.folder), scripts[name]())
+            script = script.replace("REMOTE:app", str(remote))
+            setup = f"export PATH={rclone.parent}:$PATH BACKUP_REMOTE={remote}"
+            done = self.shell(f"{setup} && mkdir -p {name}/backups && cd {name} && {script}")
             assert done.returncode == 0, done.stderr
             (file,) = (self.folder / name).rglob("*day.json")
             files.append(file)
+            if "SOMA_DATABASE_URL" not in self.environment:
+                (hourly,) = remote.glob("hour-??.json")
+                files += [hourly, remote / file.name]
         return files
+
+    def last_backup(self) -> float:
+        metrics = self.request("GET", "/__soma/metrics").text
+        return float(re.findall(r"^soma_last_backup_timestamp_seconds (.*)", metrics, re.M)[0])
 
     def _cron_line(self) -> str:
         text = (self.folder / "compose.yaml").read_text()
-        service, command = re.findall(r"cd FOLDER && docker compose exec -T (\S+) (.*)", text)[0]
+        service, command = re.findall(r"&& docker compose exec -T (\S+) (.*)", text)[0]
         assert service in yaml.safe_load(text)["services"]
+        return command.replace(r"\%", "%")
+
+    def _docker_cron_line(self) -> str:
+        text = (self.folder / "Dockerfile").read_text()
+        (command,) = re.findall(r"0 \* \* \* \* .* docker exec CONTAINER (.*)", text)
         return command.replace(r"\%", "%")
 
     def _cron_job(self) -> str:
         _, job = yaml.safe_load_all((self.folder / "kubernetes-backup.yaml").read_text())
-        (container,) = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
-        return container["command"][2].replace("app-nodes:", "localhost:")
+        pod = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        containers = [*pod.get("initContainers", ()), *pod["containers"]]
+        script = " && ".join(container["command"][2] for container in containers)
+        return script.replace("app-nodes:", "localhost:")
 
     def _unit(self) -> str:
         text = (self.folder / "app-backup.service").read_text()
-        (command,) = re.findall(r"^ExecStart=(.*)$", text, re.M)
+        command = " && ".join(re.findall(r"^ExecStart(?:Post)?=(.*)$", text, re.M))
         variables = re.findall(r"^Environment=(.*)$", text, re.M)
         command = command.replace("$$", "$").replace("%%", "%").replace("/opt/app/bin/", "")
         return " ".join([*variables, command])
@@ -154,7 +177,11 @@ def test_a_single_node_is_backed_up_and_restored(build):
     assert "ModuleNotFoundError" in box.shell("python -c 'import somac.cli'").stderr
     node = box.start("--data data")
     assert box.request("PUT", "/notes/a").is_success
-    assert_have_the_note(box.scheduled_backups("compose", "unit"))
+    assert run_command(["export", box.address, "-o", str(box.folder / "rows.jsonl")]) == 0
+    assert "No space left" in box.error(f"backup {box.address} -o - > /dev/full")
+    assert box.last_backup() == 0
+    assert_have_the_note(files := box.scheduled_backups("docker", "compose", "unit"))
+    assert box.last_backup() >= files[0].stat().st_mtime
     assert " rows, " in box.output(f"backup {box.address} -o monday.json")
     streamed = box.shell(f"python -m app backup {box.address} -o - > tuesday.json")
     assert f"{verify(box.folder / 'tuesday.json').rows} rows, " in streamed.stderr
@@ -203,6 +230,7 @@ def test_a_cluster_is_backed_up_and_restored(build):
     assert len(status["members"]) == 2
     assert "pass --secret-file" in box.error(f"calls list {box.address}")
     assert_have_the_note(files := box.scheduled_backups())
+    assert box.last_backup() > 0
     for node in nodes:
         node.kill()
         node.wait()
@@ -220,6 +248,7 @@ def test_a_database_is_backed_up_and_restored(build, database_url, postgres_serv
     assert_have_the_note(files := box.scheduled_backups())
     assert box.output(f"calls list {box.address}") == "0 in the dead-letter queue, 0 pending\n"
     assert box.output(f"cluster status {box.address}").startswith("1 node on ")
+    assert "soma_last_backup" not in box.request("GET", "/__soma/metrics").text
     box.output(f"""eval {box.address} --write 'notes.set("b", "(")'""")
     session = 'len([\n"(", // [\nnotes["b"]])\n:quit\n'
     assert box.output(f"eval {box.address}", session) == "2\n"

@@ -539,6 +539,8 @@ PURGE_STEPS = ("purge rows", "purge files")
 
 BACKUP = "backup"
 """The command that requests a backup, or its next chunk."""
+BACKED_UP = "backed up"
+"""The command that reports a complete backup. An export requests the same chunks, but is none."""
 
 
 class Chunk(_Message, frozen=True, tag="CLUSTER BACKUP"):
