@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import cache
 from itertools import groupby, pairwise
 
 from ..base import limits
@@ -153,6 +154,14 @@ class TextSearch:
         return score * _LONGEST_RANKED_FIELD - min(best.count(" "), _LONGEST_RANKED_FIELD - 1)
 
 
+@cache
+def _units() -> frozenset[str]:
+    """Return the units of dates, times and addresses. Other characters may begin any word."""
+    return frozenset(
+        folded_words(" ".join("年月日時时点點分秒号號番階层層楼樓室년월일시분초호동층번"))
+    )
+
+
 def _terms(query: str) -> Iterator[list[str]]:
     """Yield the words that are typed together.
 
@@ -162,7 +171,7 @@ def _terms(query: str) -> Iterator[list[str]]:
     for words in map(folded_words, _LIST_SEPARATOR.sub(" ", query).split()):
         start = 0
         for position, (left, right) in enumerate(pairwise(words), 1):
-            is_unit = left.isdigit() and len(right) == 1
+            is_unit = left.isdigit() and right in _units()
             follows_unit = position - start > 1 and right.isdigit()
             if (is_unspaced(left) or is_unspaced(right)) and not (is_unit or follows_unit):
                 yield words[start:position]
