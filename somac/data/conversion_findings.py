@@ -38,9 +38,10 @@ def migration_findings(versions: Versions) -> Iterator[MigrationFinding]:
         own = versions.new.migrations.get(cell.soma_path, 0)
         undone = [migration for migration in before if own < migration.number <= done]
         if versions.is_rollback and undone and all(migration.is_rolling for migration in undone):
-            text = (
-                f"migration {own + 1} of '{cell.soma_name}' prevents a rollback once it has started"
-            )
+            lasting = next((x for x in undone if not x.only_fills), None)
+            title = f"migration {(lasting or undone[0]).number} of '{cell.soma_name}'"
+            event = "once it has started" if lasting else "only if it has replaced a value"
+            text = f"{title} prevents a rollback {event}"
             yield MigrationFinding(
                 "adds", text, f"{DEPENDS_ON_DATA} whether it has", caveat="depends on data"
             )
@@ -223,6 +224,8 @@ def rollout_finding(
     text = f"{title} will run"
     if is_held:
         text += " once [hold] is removed"
+    if migration.only_fills:
+        return MigrationFinding("adds", f"{text}, and fill optional fields", hint)
     return MigrationFinding(
         "adds",
         f"{text}; after that, there is no rollback",

@@ -1,4 +1,4 @@
-"""Finds handwritten code that goes through a slot and copies its values elsewhere. No I/O.
+"""Finds handwritten code that copies the values of a slot elsewhere, row by row. No I/O.
 
 Nothing records whether such code has run, so removing its source may lose data.
 """
@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Effect
+from ..frontend.declarations.backfills import WRITES, slot_operation
 from ..frontend.program import Program, handlers_of, stored_name
 from ..resolve.code.bodies import Body, handler_body
 from ..resolve.code.call_syntax import literal_string
@@ -23,41 +24,57 @@ _LOOKUPS = ("get", "has", "len")
 
 
 class CopyingJob(NamedTuple):
-    """A handler or timer, and the stored names of all slots that it uses."""
+    """A handler or timer, and the stored names of the slots that it uses, the listed ones first."""
 
     name: str
     slots: tuple[str, ...]
 
 
 def copying_jobs(program: Program, table: str, field: str) -> Iterator[CopyingJob]:
-    """Yield the loops that list a slot, read a field, and write rows. Both have stored names.
+    """Yield the loops that read a field of a slot, and write rows. Both have stored names.
 
     Without a `field`, they must write another slot.
     """
     effects = effects_of(program)
     names = stored_names(program)
     for body in effects.graph.bodies:
-        if not any(isinstance(node, n.Each | n.For | n.While) for node in walk(body.root)):
+        if not _repeats(program, body):
             continue
         bodies = effects.graph.reachable([body], lambda caller: _successors(program, caller))
         operations = effects.in_bodies(bodies, Effect.READ_SLOT | Effect.WRITE_SLOT)
         uses = [(names.of(*use.slot), use) for use in operations if use.slot]
-        reads = {use.name for slot, use in uses if slot == table and use.effects & Effect.READ_SLOT}
+        reads = [(slot, use.name) for slot, use in uses if use.effects & Effect.READ_SLOT]
+        listed = [slot for slot, operation in reads if operation not in _LOOKUPS]
         written = {slot for slot, use in uses if use.name in ("set", "append")}
         copies = written and _mentions(program, bodies, field) if field else written - {table}
-        if copies and not reads.issubset(_LOOKUPS):
-            yield CopyingJob(body.name, (*dict.fromkeys([table, *(slot for slot, _ in uses)]),))
+        # Many ordinary handlers look up a field in a loop over their arguments.
+        if copies and table in dict(reads) and (listed or not field):
+            first = table if table in listed or not listed else listed[0]
+            yield CopyingJob(body.name, (*dict.fromkeys([first, *(slot for slot, _ in uses)]),))
 
 
 def is_backfilled(program: Program, table: str, field: str) -> bool:
-    """Return whether a backfill goes through a slot and reads the `field`, if one is given."""
-    for (path, _), (cell, migration) in backfills_of(program).migrations.items():
-        for step, body in zip(migration.backfills, backfill_bodies(cell, migration), strict=True):
-            if f"{path}.{step.source}" != table or migration.holes:
-                continue
-            if not field or _mentions(program, call_graph(program).reachable([body]), field):
+    """Return whether a backfill reads a slot, and the `field` if one is given."""
+    backfills = backfills_of(program)
+    for identity, slots in backfills.slots.items():
+        cell, migration = backfills.migrations[identity]
+        bodies = call_graph(program).reachable(backfill_bodies(cell, migration))
+        if migration.holes or (field and not _mentions(program, bodies, field)):
+            continue
+        uses = filter(None, (slot_operation(node) for body in bodies for node in walk(body.root)))
+        read = {slot for slot, operation in uses if operation not in WRITES}
+        read.update(step.source for step in migration.backfills)
+        for slot in (slot for slot in slots if slot.local_name in read):
+            if f"{slot.use.cell or migration.cell}.{slot.use.name}" == table:
                 return True
     return False
+
+
+def _repeats(program: Program, body: Body) -> bool:
+    """Return whether a body has a loop, or calls or enqueues itself."""
+    if any(isinstance(node, n.Each | n.For | n.While) for node in walk(body.root)):
+        return True
+    return any(successor.root is body.root for successor in _successors(program, body))
 
 
 def _successors(program: Program, body: Body) -> Iterator[Body]:

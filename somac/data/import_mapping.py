@@ -10,6 +10,7 @@ from typing import Any
 
 from somart.core.errors import SomaError
 from somart.core.model.stored_types import parse_type
+from somart.core.protocols.id_ranges import ids_in
 from somart.core.std.csv.csv_typed_rows import folded_name
 from somart.core.storage.value_codec import decode
 from somart.core.validation.codecs import Codecs
@@ -19,7 +20,7 @@ from somart.core.values import Value
 from somart.core.values.file_references import described
 from somart.core.values.json_codec import keeping_digits, to_json
 from somart.core.values.string_format import excerpt
-from somart.data_commands.row_import import Target, ids_in
+from somart.data_commands.row_import import Target
 from somart.data_commands.staged_changes import Write
 
 from ..frontend.catalogue.slot_operations import LIST_SLOT, slot_kind

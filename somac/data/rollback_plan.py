@@ -27,10 +27,12 @@ def rollback_of(versions: Versions, migrations: Sequence[MigrationSpec]) -> str:
         return "no, only by restoring a backup"
     changes = [x for x in since_migrations(new, old) if not (x.is_legacy or x.harm == REUSES_IDS)]
     changes += unreadable_old_forms(versions.spec, new, old)
-    if migrations:
+    if not all(migration.only_fills for migration in migrations):
         verdict = "until the deploy is complete"
     elif any(not (allows_rollback(x) or is_validated_later(new, x)) for x in changes):
         verdict = "until a row is written that the old version cannot read"
+    elif migrations:
+        verdict = "yes, if the backfill replaces no value"
     else:
         verdict = "yes"
     effects = [*_caveats(versions, changes)]

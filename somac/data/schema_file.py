@@ -32,6 +32,12 @@ _HEADER = (
 )
 _DEPTH_OF_TYPES = 7
 """The length of a path such as `cells.Shop.slots.orders.types.Order.fields`."""
+_DIGESTS = "digests"
+DRAFT = "draft"
+"""Stands for the digest of a migration that had a `todo` when it was recorded."""
+
+Digests = dict[str, dict[str, str]]
+"""The digest of each migration, by the stored path of its cell and by its number."""
 
 
 class NewerFormat(SomaError):
@@ -43,6 +49,8 @@ class SchemaFile(msgspec.Struct, frozen=True):
 
     cells: dict[str, CellEntry] = {}
     removed: dict[str, str] = {}
+    digests: Digests = {}
+    """In the file, they follow each cell's `migrations`, and so merge as that line does."""
 
     def lacking_migration(self, history: History) -> str:
         """Return the title of a recorded migration that a program lacks, or "".
@@ -69,7 +77,10 @@ class SchemaFile(msgspec.Struct, frozen=True):
 
     def text(self) -> str:
         """Return the file as TOML."""
-        sections = _sections(("cells",), msgspec.to_builtins(self.cells))
+        cells = msgspec.to_builtins(self.cells)
+        for path, digests in self.digests.items():
+            cells[path][_DIGESTS] = digests
+        sections = _sections(("cells",), cells)
         removed = ["[removed]", *(_line(*pair) for pair in sorted(self.removed.items()))]
         return "\n\n".join([f"{_HEADER}\nformat = {FORMAT}", *sections, "\n".join(removed)]) + "\n"
 
@@ -88,6 +99,8 @@ def parse_schema_file(text: str) -> SchemaFile | None:
         document = tomllib.loads(text)
         if document["format"] > FORMAT:
             raise NewerFormat(f"the schema file has format {document['format']}: upgrade Soma")
+        cells = dict(document.get("cells", {})).items()
+        document[_DIGESTS] = {path: cell[_DIGESTS] for path, cell in cells if _DIGESTS in cell}
         content = msgspec.convert(document, SchemaFile)
         schema_from(content.cells)  # it parses the types
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
@@ -114,6 +127,8 @@ def _sections(path: tuple[str, ...], table: dict[str, Any]) -> Iterator[str]:
     """Yield a TOML table and those inside it. One without values of its own needs no header."""
     is_innermost = len(path) == _DEPTH_OF_TYPES
     inner = {key: x for key, x in table.items() if isinstance(x, dict) and not is_innermost}
+    if path[:-1] == ("cells",):
+        inner.pop(_DIGESTS, None)
     lines = [_line(key, value) for key, value in table.items() if key not in inner]
     if lines or not inner:
         yield "\n".join([f"[{'.'.join(map(_key, path))}]", *lines])

@@ -10,6 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.catalogue.slot_operations import OPERATIONS
+from ..frontend.declarations.backfills import WRITES, slot_operation
 from ..frontend.program import Program
 from ..frontend.syntax.printer import expr_text
 from ..resolve.access.policies import bypasses, restricting
@@ -19,6 +20,7 @@ from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
 from ..resolve.code.scopes import Var
+from ..resolve.stored.backfills import backfills_of
 from ..typecheck import infer
 
 Args = tuple[n.Expr, ...]
@@ -53,6 +55,10 @@ class Code:
 
     def source(self, body: Body, node: n.Node) -> Source | None:
         """Return the slot whose rows `node` lists, if it does."""
+        match slot_operation(node):
+            case name, ("keys" | "values") as part:
+                used = backfills_of(self.program).used_in(body, name)
+                return None if used is None else Source((used.cell, used.snapshot), part)
         if not isinstance(node, n.Field | n.Method) or children(node)[1:]:
             return None
         operation = OPERATIONS.get(node.name)
@@ -169,8 +175,8 @@ class Code:
     def _summary(self, body: Body) -> Effect:
         if id(body.root) not in self._summaries:
             found = self._summaries[id(body.root)] = self.effects.summary(body)
-            found &= Effect.IMPURE
-            for operation, _ in self.effects.reached(body, Effect.INDIRECT_CALL):
+            found &= Effect.IMPURE & ~Effect.BACKFILL
+            for operation, _ in self.effects.reached(body, Effect.INDIRECT_CALL | Effect.BACKFILL):
                 found |= self._resolved(operation)
             self._summaries[id(body.root)] = found
         return self._summaries[id(body.root)]
@@ -178,6 +184,9 @@ class Code:
     def _resolved(self, operation: Operation) -> Effect:
         """Return the effects of an operation, with those of a known lambda for its call."""
         body, node, effects, name, args, _ = operation
+        if effects is Effect.BACKFILL:
+            _, method = slot_operation(node) or ("", "")
+            return Effect.WRITE_SLOT if method in WRITES else Effect.READ_SLOT
         if effects is not Effect.INDIRECT_CALL:
             return effects
         if name == "map" and isinstance(args[0], n.Str):  # a record literal

@@ -71,6 +71,8 @@ class FoldReader:
     def _is_report(self) -> bool:
         """A sum that guards a write reads rows instead: those are cached, and conflict less."""
         code, body, slot = self._columns.code, self._term.body, self._columns.source.slot[1]
+        if body.root.span.source in code.program.migration_files:  # its index would outlast it
+            return False
         writes = (one.slot for one, _ in code.effects.reached(body, Effect.WRITE_SLOT))
         is_writer = any(written and written[1] is slot for written in writes)
         return code.program.has.checked_writes and body.is_entry and not is_writer

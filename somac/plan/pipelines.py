@@ -111,7 +111,7 @@ class ProgramPipelines:
         self._instances: dict[int, Instance] = {}
         self._demands: dict[tuple[int, Demand], _Demands] = {}
         self._policy_filters: dict[int, tuple[PolicyFilter, ...]] = {}
-        reads = code.effects.in_bodies(code.graph.bodies, Effect.READ_SLOT)
+        reads = code.effects.in_bodies(code.graph.bodies, Effect.READ_SLOT | Effect.BACKFILL)
         listing = (one.body for one in reads if code.source(one.body, one.node))
         self.listing = {id(body.root) for body in code.graph.reaching(listing)}
         """The ids of the roots of the bodies that may list a slot."""

@@ -14,6 +14,7 @@ from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings
 from ..frontend import nodes as n
 from ..frontend.base.lazy_dataclass import Frozen
+from ..frontend.linking.migration_files import as_written
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
 from ..plan.code import text_of
@@ -298,12 +299,14 @@ def plans_text(program: Program, line: int | None = None) -> str:
     texts, selected = list(_slot_indexes(program, line)), _selected(program, line)
     for plan in selected:
         title = f"{plan.body.name}  {text_of(plan.location)}"
+        if plan.location.span.source in program.migration_files:
+            title = as_written(title)
         texts.append(_entry(plan.location.span, title, *plan.lines))
     for found in routings(program):
         if _covers(program, found.span, line):
             texts.append(_entry(found.span, found.name, f"on PostgreSQL, {found.verdict}"))
     verdicts = [one for one in cost_verdicts(program) if _covers(program, one.span, line)]
-    # Nobody calls a migration's code, and the planner does not see what a backfill reads.
+    # Nobody calls a migration's code.
     verdicts = [x for x in verdicts if x.span.source not in program.migration_files]
     if verdicts:
         texts.append("\n    ".join(["cost per call:", *map(str, verdicts)]))

@@ -5,7 +5,6 @@ See design/schemas.md.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -23,7 +22,7 @@ from ..core.executor.awaited_jobs import missing_job_warnings
 from ..core.executor.imported_ids import reserve_ids
 from ..core.executor.transaction_loop import memory_only
 from ..core.model.stored_types import IN_VALUES, StoredTypes
-from ..core.protocols.id_ranges import RESTORED_LAST
+from ..core.protocols.id_ranges import RESTORED_LAST, ids_in
 from ..core.protocols.wire.messages import Command, Status
 from ..core.storage.interface import KeyRange, TableHandle
 from ..core.storage.rows import Key
@@ -52,7 +51,6 @@ if TYPE_CHECKING:
 
 _DIGEST_ROWS = 4 * limits.IMPORT_ROWS
 _OVERRIDE = "--defer-rules"
-_ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
 _StepName = (
     Literal["begin", "store", "list", "digest", "advance", "end", "index"]
     | Literal["remains", "discard", "keys", "stage", "mirror", "files", "content"]
@@ -423,13 +421,3 @@ def highest_id(key: Value, value: Value) -> int:
     if type(key) is int and field == key and key < RESTORED_LAST:
         return key
     return max((*ids_in(key), *ids_in(field)), default=0)
-
-
-def ids_in(key: Value) -> Iterator[int]:
-    """Yield the ids in a key such as 7, "u7", "ann/7" or ("ann", 7) that a counter could reach."""
-    parts = key if type(key) is list else [key]
-    for part in parts:
-        if type(part) is str and (found := _ID.fullmatch(part)):
-            part = int(found[1])
-        if type(part) is int and part < RESTORED_LAST:
-            yield part

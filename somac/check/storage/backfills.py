@@ -30,6 +30,8 @@ from ..context import CheckContext, error
 from .slot_properties import implied_properties
 from .snapshots import key_misreadings, misreadings
 
+_ALLOWED = Effect.BACKFILL | Effect.NEXT_ID | Effect.CLOCK | Effect.RANDOM
+
 SlotProblem = Callable[[n.Cell, str], str | None]
 """Says why no migration can use a slot of a cell by its keys, if none can."""
 
@@ -157,12 +159,12 @@ def _effect_errors(
     cell: n.Cell, migration: n.Migration, context: CheckContext
 ) -> Iterator[Diagnostic]:
     for body in backfill_bodies(cell, migration):
-        for operation, _ in context.effects.reached(body, Effect.IMPURE & ~Effect.BACKFILL):
+        for operation, _ in context.effects.reached(body, Effect.IMPURE & ~_ALLOWED):
             if operation.slot is not None:
                 message = f"the migration does not declare '{operation.slot[1].name}'"
                 fix = "declare it with `use`, as `soma migrate --write --backfill` does"
             else:
                 name = setting_read(operation.node) or operation.name
-                message = f"the backfill uses `{name}`, but it must write the same rows everywhere"
-                fix = "compute the rows from the migration's slots alone"
+                message = f"a backfill cannot use `{name}`"
+                fix = "compute the rows from the migration's slots, ids, random values and the time"
             yield _error(message, operation.node, fix)

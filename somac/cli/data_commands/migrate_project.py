@@ -22,6 +22,7 @@ from ..pipeline.compile_pipeline import CompilationUnit, runnable
 from .git_revision import checked_out, has_program, is_revision
 from .migrate import Form, Report, compare_units, conclude
 from .migrate_baseline import Version, default_baseline, read_unit, version_of
+from .migrate_edits import MigrationEdits
 
 _WRITE = "run `soma migrate --write`, and commit what it writes"
 _NO_PLAN = warning(
@@ -32,7 +33,10 @@ _NO_PLAN = warning(
 
 @gc_paused()
 def check_project(main: str, form: Form, require_rolling: bool) -> int:
-    """Return 1 if the schema file is stale or a migration is missing. Else compare with HEAD."""
+    """Return 1 if the schema file is stale, or a migration is missing or was edited.
+
+    Otherwise compare with HEAD.
+    """
     if (unit := read_unit(main)) is None:
         return 1
     try:
@@ -48,6 +52,8 @@ def _check(unit: CompilationUnit, form: Form, require_rolling: bool) -> int:
         if (version := version_of(unit, is_checked=False)) is None:
             return 1
         problems = _problems(version)
+    if not (problems or unit.errors):
+        problems = MigrationEdits(unit.program, read_schema_file(unit.path)).findings
     if problems and form == "json":
         return conclude(Report(problems, None), form, True, require_rolling)
     for problem in problems:

@@ -26,7 +26,7 @@ from ...data.findings import NOTHING_COMPARED, finding_of
 from ...data.missing_migrations import Previous, migrations_in
 from ...data.removals import JOB, Removal, removable_names, removals_between
 from ...data.schema_entries import entries_of, schema_from
-from ...data.schema_file import SchemaFile, read_schema_file, schema_path
+from ...data.schema_file import Digests, SchemaFile, read_schema_file, schema_path
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Severity
 from ...frontend.linking.import_paths import MIGRATIONS, Root, use_text
@@ -42,6 +42,7 @@ from ..pipeline.module_cache import load_incrementally
 from .data_copy import copy_data
 from .migrate import is_source_file
 from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
+from .migrate_edits import MigrationEdits
 from .migrate_removals import ask_about_jobs
 
 if TYPE_CHECKING:
@@ -115,8 +116,11 @@ def _write(
     if recorded and (misfits or not version.follows(recorded)):
         _explain_kept_file(schema_path(version.unit.path))
         return int(bool(unsettled))
-    is_answered = _record_schema(previous.schema, recorded, working, version)
-    return int(bool(unsettled) or not is_answered)
+    edits = MigrationEdits(finished, working, {path.resolve() for path in changed})
+    for finding in edits.findings:
+        print_stdout(f"breaks: {finding.text}\n  = hint: {finding.hint}")
+    is_answered = _record_schema(previous.schema, recorded, working, version, edits.digests)
+    return int(bool(unsettled or edits.findings) or not is_answered)
 
 
 # --- the two versions -----------------------------------------------------------------------------
@@ -268,7 +272,8 @@ def _misfits(version: Version, old: Schema) -> list[Difference]:
         return []
     spec = version.unit.spec
     new = schema_of(spec)
-    fences = {path: Fence(*[old.migrations.get(path, 0)] * 3) for path in new.migrations}
+    last = {path: old.migrations.get(path, 0) for path in new.migrations}
+    fences = {path: Fence(number, number, number) for path, number in last.items()}
     misfits = PendingMigrations(spec, new, fences).remaining(old, [], is_new=True)
     return [x for x in misfits if finding_of(old, new, x).weight == "breaks"]
 
@@ -303,7 +308,11 @@ def _explain_kept_file(path: Path) -> None:
 
 
 def _record_schema(
-    previous: Schema, recorded: SchemaFile | None, working: SchemaFile | None, version: Version
+    previous: Schema,
+    recorded: SchemaFile | None,
+    working: SchemaFile | None,
+    version: Version,
+    digests: Digests,
 ) -> bool:
     """Update the `working` file. Return False if the user must first say what was renamed."""
     path = schema_path(version.unit.path)
@@ -324,7 +333,7 @@ def _record_schema(
             removed[removal.name] = removal.kind
     declared = removable_names(version.schema) - gone.keys()
     removed = {name: kind for name, kind in removed.items() if name not in declared}
-    content = SchemaFile(entries_of(version.schema, version.history), removed)
+    content = SchemaFile(entries_of(version.schema, version.history), removed, digests)
     if content != working:
         path.touch()
         write_in_place(path, content.text())

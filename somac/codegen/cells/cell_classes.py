@@ -292,7 +292,7 @@ class CellLowering:
             is_local=is_local(cell),
             unshared=unshared_parts(self._routines.program, cell),
             runtime=self._runtime_entries(),
-            migrations=migrations_of(self._routines, cell),
+            migrations=migrations_of(self._routines, cell, self._module.plans),
             workflows=_workflow_specs(self._routines.program, cell),
             slots=list(self._slots()),
             machines=list(self._machines()),

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from somart.core.model.migration_spec import BackfillSlotSpec, ConversionSpec
+from somart.core.model.migration_spec import ConversionSpec
 from somart.core.model.stored_types import parse_type
 
 from ...frontend import nodes as n
-from ...frontend.declarations.backfills import local_name
 from ...frontend.declarations.migrations import (
     next_conversion,
     signature_name,
@@ -18,22 +17,36 @@ from ...frontend.declarations.migrations import (
 )
 from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
 from ...frontend.syntax.printer import type_text
+from ...plan.program_plans import plans_of
 from ...resolve.annotations.job_conversions import is_converted_on_read
 from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.data_flow.state_exits import awaited_jobs
 from ...resolve.stored.backfills import backfills_of
 from ...resolve.stored.copied_fields import copied_fields, irreversible_slots, unwritable_slots
+from ...resolve.stored.filled_fields import filled_fields
 from ...resolve.stored.meaning import migration_digests
 from ...resolve.stored.runtime_types import runtime_type
 from ...resolve.stored.stored_forms import stored_types
 from ...resolve.stored.stored_names import stored_names
 from ..naming.routines import Routines
 from ..python.literals import value_of
+from .plan_file import PlanFileWriter
 
 
 class Drop(NamedTuple):
     name: str
     properties: list[tuple[object, ...]]
+
+
+class BackfillSlot(NamedTuple):
+    """A `BackfillSlotSpec` whose `layout` is a Python expression, or ""."""
+
+    name: str
+    cell: str
+    slot: str
+    type: str
+    is_written: bool
+    layout: str
 
 
 class Migration(NamedTuple):
@@ -46,12 +59,14 @@ class Migration(NamedTuple):
     digests: list[str]
     irreversible: list[str]
     unwritable: list[str]
-    backfill_slots: list[BackfillSlotSpec]
+    backfill_slots: list[BackfillSlot]
     superseded_by: str
     waits_for: list[tuple[str, int]]
 
 
-def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
+def migrations_of(
+    routines: Routines, cell: n.Cell, plan_file: PlanFileWriter
+) -> list[Migration] | None:
     """Return a cell's migrations, or None if no version of it can have any."""
     declared = sections(cell, n.Migration)
     if not routines.program.has.migrations or cell.kind not in LIVE_KINDS:
@@ -75,7 +90,7 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
             migration_digests(routines.program, cell, migration),
             irreversible_slots(routines.program, cell, migration),
             unwritable_slots(routines.program, cell, migration),
-            list(_backfill_slots(routines.program, cell, migration)),
+            list(_backfill_slots(routines.program, cell, migration, plan_file)),
             backfills.superseded_by(backfills.id_of(cell, migration)),
             sorted(backfills.waits_for[backfills.id_of(cell, migration)]),
         )
@@ -84,13 +99,17 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
 
 
 def _backfill_slots(
-    program: Program, cell: n.Cell, migration: n.Migration
-) -> Iterator[BackfillSlotSpec]:
+    program: Program, cell: n.Cell, migration: n.Migration, plan_file: PlanFileWriter
+) -> Iterator[BackfillSlot]:
+    plans = plans_of(program)
     for slot in backfills_of(program).slots_of(cell, migration):
         owner = stored_names(program).path(slot.cell)
         declared = runtime_type(slot.use.type)
-        local = local_name(migration, slot.use)
-        yield BackfillSlotSpec(local, owner, slot.name, declared, slot.is_written)
+        snapshot = slot.cell, slot.snapshot
+        title = f"{slot.local_name} in migration {migration.number} of {cell.name}"
+        indexes = plans.layout(snapshot).indexes
+        layout = plan_file.layout(title, {}, indexes, plans.packaged(snapshot))
+        yield BackfillSlot(slot.local_name, owner, slot.name, declared, slot.is_written, layout)
 
 
 def drops_workflow(cell: n.Cell) -> bool:
@@ -120,10 +139,11 @@ class _Conversions:
 
     def _backfills(self) -> Iterator[ConversionSpec]:
         slots = backfills_of(self._routines.program).slots_of(self._cell, self._migration)
-        current = {local_name(self._migration, slot.use): slot.name for slot in slots}
-        for step in self._migration.backfills:
+        current = {slot.local_name: slot.name for slot in slots}
+        filled = filled_fields(self._routines.program, self._cell, self._migration)
+        for step, fills in zip(self._migration.backfills, filled, strict=True):
             method = self._routines.names.of(self._cell).handlers[step.handler]
-            yield ConversionSpec(current[step.source], current[step.source], method)
+            yield ConversionSpec(current[step.source], current[step.source], method, fills=fills)
 
     def _steps(self, kind: str) -> list[tuple[n.Conversion, n.Handler]]:
         return steps_of(self._cell, self._migration, kind)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, std_name
+from ...frontend.catalogue.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, Effect, std_name
 from ...frontend.expansion.typed_literals import is_inline_list
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
@@ -45,6 +45,10 @@ def builtin_call(
     if name == BACKFILL_SLOT.name:
         listed = argument_list(lowering.operands((*args[:2], *args[4:])))
         return PyExpr(f"self.soma_backfill({listed})", static="Value")
+    if target.builtin.effects & (Effect.CLOCK | Effect.RANDOM) and lowering.is_in_migration_file:
+        function = PyExpr(f"{lowering.use('std')}.{std_name(target.builtin)}")
+        listed = argument_list([function, *lowering.operands(args)])
+        return PyExpr(f"self.soma_running_backfill().draw({listed})", static="Value")
     if name == "list":
         return _list(lowering, args)
     if name == "map" and not _may_map(lowering, args):

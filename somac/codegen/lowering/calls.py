@@ -22,7 +22,7 @@ from ..python.py_expr import (
     PyExpr,
     argument_list,
 )
-from .cell_operations import context_call, run_operation
+from .cell_operations import backfill_id, context_call, run_operation
 from .constructors import variant
 from .state import Lowering
 from .typed_values import as_argument
@@ -37,6 +37,8 @@ def call(lowering: Lowering, node: n.Call) -> PyExpr:
             return lowering.after(lowering.operands(args), lowering.fail(error))
         if target.builtin.convention == "run":
             return run_operation(lowering, node)
+        if name == "next_id" and lowering.is_in_migration_file:
+            return backfill_id(lowering, node)
         if name in ("publish", "progress") or node.machine:
             return context_call(lowering, name, args, node)
         return lowering.builtin_call(target, name, args, piped)

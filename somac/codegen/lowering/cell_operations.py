@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import PROGRESS
+from ...resolve.data_flow.id_flow import backfill_id_targets
 from ...resolve.stored.stored_names import stored_names
 from ..analysis import type_inference as k
-from ..python.literals import string
+from ..python.literals import literal, string
 from ..python.py_expr import (
     PyExpr,
 )
@@ -29,6 +30,13 @@ ARGUMENT_COUNTS = {
     "sse_progress": (1, ""),
     "delegate": (2, "delegate(cell_name, signal_name, ...args) requires at least 2 args"),
 }
+
+
+def backfill_id(lowering: Lowering, call: n.Call) -> PyExpr:
+    """Lower a `next_id()` of a backfill, whose counter is that of the slot which gets the id."""
+    keyed, holders = backfill_id_targets(lowering.routines.program, call)
+    slots = f"keyed={literal(keyed)}, holders={literal(holders)}"
+    return PyExpr(f"self.soma_running_backfill().next_id({slots})", k.INT)
 
 
 def context_call(

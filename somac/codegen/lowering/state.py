@@ -15,6 +15,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall
 from ...resolve.code.scopes import FunctionScope, Var
 from ...resolve.data_flow.each_sources import EachSources
+from ...resolve.stored.backfills import backfills_of
 from ..analysis import type_inference as k
 from ..analysis.counter_increments import increments_of
 from ..analysis.escape_analysis import EscapeAnalysis
@@ -244,7 +245,13 @@ class Lowering(ABC):
             return "self"
         return f"self.app.{self.routines.names.of(cell).class_name}"
 
+    @property
+    def is_in_migration_file(self) -> bool:
+        return self.routine.source.root.span.source in self.routines.program.migration_files
+
     def slot_path(self, cell: n.Cell, slot: n.Slot) -> str:
+        if used := backfills_of(self.routines.program).snapshots.get(id(slot)):
+            return f'self.soma_backfill({string(used.local_name)}, "snapshot")'
         return f"{self.cell_path(cell)}.{self.routines.names.of(cell).slots[slot.name]}"
 
     def cell_object(self, machine: str | None = None) -> str:

@@ -26,6 +26,7 @@ from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
 from ...resolve.data_flow.rule_reads import enforced_rules
+from ...resolve.stored.backfills import backfills_of
 from .names import ProgramNames
 from .variable_names import VariableNames
 
@@ -164,6 +165,8 @@ class Routines:
 
     def shares(self, cell: n.Cell, slot: n.Slot) -> bool:
         """Return whether a slot's rows may be on other nodes or in a database."""
+        if id(slot) in backfills_of(self.program).snapshots:  # a batch fetches, and starts over
+            return False
         return is_shared_slot(
             self.program, cell, (*(prop.name for prop in slot.properties), *self.implied(slot))
         )

@@ -15,8 +15,8 @@ from somart.core.backends.placement import SCHEMA
 from somart.core.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
 from somart.core.base import limits
 from somart.core.executor.imported_ids import IMPORTED_IDS
+from somart.core.migrations.progress import PROGRESS
 from somart.core.migrations.row_types import as_read
-from somart.core.migrations.steps import PROGRESS
 from somart.core.model.migration_spec import FENCE, MIGRATIONS
 from somart.core.model.stored_types import ANY, TypeName, parse_type
 from somart.core.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of

@@ -4,7 +4,7 @@
     backfill (id, order) in orders { used.set(id, true) }
 
 becomes a helper with the parameters `order` and `id`, in which `used.set` is a call of
-`BACKFILL_SLOT`. The file's slots are not those of the program, so no pass for slots sees them.
+`BACKFILL_SLOT`. The file's slots are not those of the program, so only the planner sees them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from ..catalogue.builtins import BACKFILL_SLOT
 from ..diagnostics import Diagnostic, Severity
 from ..syntax.shorthands import type_value
 
-_OPERAND_COUNTS = {"get": 1, "has": 1, "set": 2, "delete": 1, "keys": 0, "values": 0}
+_OPERAND_COUNTS = {"get": 1, "has": 1, "set": 2, "delete": 1, "keys": 0, "values": 0, "len": 0}
 WRITES = ("set", "delete")
 
 

@@ -14,6 +14,7 @@ from somart.core.model.stored_types import IN_VALUES
 from ...frontend import nodes as n
 from ...frontend.ast_walk import supplied_names, walk
 from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.backfills import slot_operation
 from ...frontend.program import Program, per_program, sections
 from ..annotations.routes import START_HOOKS
 from ..code.bodies import Body
@@ -65,6 +66,16 @@ def seeded_id_tables(program: Program) -> list[str]:
     return sorted(keyed & _IdFlow(program).seeded()) if keyed else []
 
 
+def backfill_id_targets(program: Program, call: n.Node) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the slots in whose keys, and those in whose rows, a backfill stores a `next_id()`."""
+    return _backfill_id_flow(program).targets(call)
+
+
+@per_program
+def _backfill_id_flow(program: Program) -> _BackfillIdFlow:
+    return _BackfillIdFlow(program)
+
+
 class _IdFlow:
     def __init__(self, program: Program) -> None:
         self._program = program
@@ -78,7 +89,7 @@ class _IdFlow:
         self._id_parts: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
         """The parts of the same variables and results that are ids."""
 
-    def tables(self) -> dict[str, Origins]:
+    def _propagate(self) -> None:
         flows = [
             (self._held[target], source)
             for body in self._bodies
@@ -89,6 +100,9 @@ class _IdFlow:
         while size != (size := sum(map(len, self._held.values()))):
             for origins, source in flows:
                 origins |= source
+
+    def tables(self) -> dict[str, Origins]:
+        self._propagate()
         found: defaultdict[str, Origins] = defaultdict(set)
         for body in self._bodies:
             for table, key in self._keys(body):
@@ -172,10 +186,13 @@ class _IdFlow:
             if isinstance(node, n.Name):
                 yield self._held[id(body.root), node.name]
             elif self._draws(body, node):
-                yield {(self._names.counter(body), body.name)}
+                yield {self._origin(body, node)}
             if isinstance(node, n.Call):
                 for edge in self._graph.edges_at(body, node):
                     yield self._held[id(edge.callee.root), _RESULT]
+
+    def _origin(self, body: Body, call: n.Node) -> tuple[str, str]:
+        return self._names.counter(body), body.name
 
     def _draws(self, body: Body, node: n.Node) -> bool:
         operation = self._effects.at(body, node)
@@ -196,3 +213,33 @@ class _IdFlow:
                 for cell in owners:
                     for machine in sections(cell, n.Machine):
                         yield self._names.of(cell, machine), args[0]
+
+
+class _BackfillIdFlow(_IdFlow):
+    """Follows each `next_id()` of a backfill separately, because its slot decides the counter."""
+
+    def __init__(self, program: Program) -> None:
+        super().__init__(program)
+        files = program.migration_files
+        self._bodies = [body for body in self._bodies if body.root.span.source in files]
+        self._propagate()
+
+    def targets(self, call: n.Node) -> tuple[tuple[str, ...], tuple[str, ...]]:
+        keyed: list[str] = []
+        holders: list[str] = []
+        for body in self._bodies:
+            origin = self._origin(body, call)
+            for write in self._effects.own(body, Effect.BACKFILL):
+                slot, operation = slot_operation(write.node) or ("", "")
+                if operation != "set":
+                    continue
+                for slots, value in zip((keyed, holders), write.args[-2:], strict=True):
+                    if any(origin in origins for origins in self._sources(body, value)):
+                        slots.append(slot)
+        return tuple(keyed), tuple(holders)
+
+    def _origin(self, body: Body, call: n.Node) -> tuple[str, str]:
+        return "", str(id(call))
+
+    def _is_slot_operation(self, body: Body, node: n.Node) -> bool:
+        return slot_operation(node) is not None

@@ -23,13 +23,18 @@ MigrationId = tuple[str, int]
 
 
 class UsedSlot(NamedTuple):
-    """A slot that is now `name` in `cell`. It is used `after` that migration of `cell`."""
+    """A slot that is now `name` in `cell`. It is used `after` that migration of `cell`.
+
+    Queries are planned for its `snapshot`, which has the types of the migration file.
+    """
 
     use: n.SlotUse
     cell: n.Cell
     name: str
     after: int
     is_written: bool
+    local_name: str
+    snapshot: n.Slot
 
     @property
     def later_migrations(self) -> list[n.Migration]:
@@ -75,6 +80,8 @@ class Backfills:
             for identity, (cell, migration) in self.migrations.items()
             if migration.backfills
         }
+        self.snapshots = {id(used.snapshot): used for own in self.slots.values() for used in own}
+        """All used slots, by the ids of their snapshots."""
         self.waits_for: defaultdict[MigrationId, set[MigrationId]] = defaultdict(set)
         for backfill in self.slots:
             self._add_order(backfill)
@@ -84,6 +91,13 @@ class Backfills:
 
     def slots_of(self, cell: n.Cell, migration: n.Migration) -> list[UsedSlot]:
         return self.slots.get(self.id_of(cell, migration), [])
+
+    def used_in(self, body: Body, name: str) -> UsedSlot | None:
+        """Return the slot that a name stands for in the code of a migration file."""
+        for used in self.snapshots.values():
+            if used.local_name == name and used.use.span.source is body.root.span.source:
+                return used
+        return None
 
     def title(self, identity: MigrationId) -> str:
         path, number = identity
@@ -102,7 +116,10 @@ class Backfills:
                 owner, name = self._current(home, use.name)
                 after = migration.number - 1 if use.after is None else use.after
                 # A slot moves to another cell without its migrations, so all of those are later.
-                yield UsedSlot(use, owner, name, after if owner is home else 0, local in written)
+                if owner is not home:
+                    after = 0
+                snapshot = n.Slot(name, use.type, span=use.span)
+                yield UsedSlot(use, owner, name, after, local in written, local, snapshot)
 
     def _current(self, home: n.Cell, stored: str) -> tuple[n.Cell, str]:
         """Return the cell and name that a slot has now. A dropped one keeps those that it had."""

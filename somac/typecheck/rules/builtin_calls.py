@@ -550,6 +550,8 @@ def _backfill_slot(call: Call) -> Type:
         return t.UNIT
     if operation in ("keys", "values"):
         return t.list_of(key if operation == "keys" else row)._replace(declared=True)
+    if operation == "len":
+        return t.INT
     return row.optional() if operation == "get" else t.BOOL
 
 

@@ -64,6 +64,7 @@ from .deploy_link import DeployLink
 from .each_runner import run_batches
 from .file_layout import FileLayout
 from .file_transfer import FileScope
+from .imported_ids import reserve_keys
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
@@ -273,7 +274,9 @@ class App:
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
             self.progress = ProgressStreams(self, self.loop, streaming)
         if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
-            self.migrations = Migrations(self, fenced, lambda: self.deploy.is_open)
+            self.migrations = Migrations(
+                self, fenced, lambda: self.deploy.is_open, partial(reserve_keys, self)
+            )
             self.job_conversions = JobConversions(self.migrations.cells)
             if self.migrations.guarded or self.migrations.rewriting:
                 self.loop.attach(self.migrations)
@@ -298,6 +301,8 @@ class App:
             except SomaError:
                 self.close()
                 raise
+            if self.migrations.guarded and not self.loop.attached(Migrations):  # after a rollback
+                self.loop.attach(self.migrations)
 
     def _bind(self, cells: Sequence[Cell]) -> None:
         if any(cell.soma_policies for cell in self.spec.all_cells):

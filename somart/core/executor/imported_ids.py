@@ -1,4 +1,4 @@
-"""Keeps `next_id` above imported ids, also for a handler that a later version adds."""
+"""Keeps `next_id` above imported and backfilled ids, also for a handler of a later version."""
 
 from __future__ import annotations
 
@@ -19,11 +19,22 @@ IMPORTED_IDS = "imported ids"
 def reserve_ids(app: App, table: str, used: int) -> None:
     """Record in the current transaction that a table has the ids up to `used`."""
     if used > 0 and not _raise_floors(app, table, used):
-        recorded = _recorded(app)
-        if used > recorded.get(table, 0):
-            CURRENT.get().write(
-                app.schema_tables[0], IMPORTED_IDS, TableEntry(recorded | {table: used})
-            )
+        _record(app, table, used)
+
+
+def reserve_keys(app: App, table: str, used: int) -> None:
+    """Do what `reserve_ids` does for keys, which need not come from the counter of their rows."""
+    if table in app.spec.storage.id_sources:
+        _raise_floors(app, table, used)
+    else:
+        _record(app, table, used)
+
+
+def _record(app: App, table: str, used: int) -> None:
+    recorded = _recorded(app)
+    if used > recorded.get(table, 0):
+        entry = TableEntry(recorded | {table: used})
+        CURRENT.get().write(app.schema_tables[0], IMPORTED_IDS, entry)
 
 
 def apply_reserved_ids(app: App) -> None:

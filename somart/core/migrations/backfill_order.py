@@ -41,12 +41,15 @@ def order_conflict(cells: MigrationsByCell, fences: Mapping[str, Fence]) -> str:
     That happens when the two come from different branches.
     """
     backfills = {(path, x.number) for path in fences for x in cells[path] if x.backfills}
+    fills = {(path, x.number) for path in fences for x in cells[path] if x.only_fills}
     for path, fence in fences.items():
         for migration in cells[path]:
             # A write can start all pending migrations at once, but a backfill still waits its turn.
             if migration.number > (fence.done if migration.backfills else fence.started):
                 break
             for owner, number in migration.waits_for:
+                if migration.only_fills and (owner, number) in fills:
+                    continue  # a rollback may have set back only the first of the two
                 if (owner, number) in backfills and fences[owner].done < number:
                     return (
                         f"the backfill in migration {number} of {owner} must run before migration"

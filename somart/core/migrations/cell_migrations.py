@@ -26,12 +26,16 @@ from ..txn.slots.slot import Slot
 from ..txn.transaction import Transaction
 from ..values import Value
 from .converter import Converter, Rows
+from .fills import FILLS, as_seen_by, set_back
 from .history import Fence, conflict, last_pruned
+from .progress import PROGRESS, MigrationProgress
 from .row_types import RowTypes
 
 Entries = dict[str, TableEntry]
 """The stored rows of one key, by slot name."""
 Write = tuple[TableHandle, Key, TableEntry | None]
+ReserveKeys = Callable[[str, int], None]
+"""Keeps `next_id()` from giving a table any key up to a number."""
 
 
 class TablePass(NamedTuple):
@@ -57,8 +61,15 @@ class CellMigrations:
     both when a fence is ahead of `announced`.
     """
 
-    def __init__(self, cell: Cell, types: RowTypes, peers: Mapping[str, CellMigrations]) -> None:
+    def __init__(
+        self,
+        cell: Cell,
+        types: RowTypes,
+        peers: Mapping[str, CellMigrations],
+        reserve_keys: ReserveKeys,
+    ) -> None:
         self.cell = cell
+        self.reserve_keys = reserve_keys
         self.peers = peers
         """Those of all cells, by their stored paths."""
         self.awaited = ""
@@ -73,6 +84,7 @@ class CellMigrations:
         """The slots of this cell that any backfill uses."""
         self.migrations = {migration.number: migration for migration in cell.soma_migrations or ()}
         self.version = max(self.migrations, default=0)
+        self.has_fills = any(migration.only_fills for migration in self.migrations.values())
         self._last_pruned = last_pruned(self.migrations.values())
         self.slots: dict[str, Slot] = {}
         is_replicated = cell.soma_scale is not None or any(
@@ -117,6 +129,12 @@ class CellMigrations:
         """For the offline migration being checked: the old key of each new key, by its digest."""
         self.job_arguments: set[int] = set()
         """For the offline migration being checked: the hashes of the values in pending jobs."""
+        self.snapshots: dict[tuple[int, str], Slot] = {}
+        """The slots that backfills read, by the number of the migration and their names in it."""
+        self.draws: dict[object, Value] = {}
+        """The random values and times that a backfill has used in the current step."""
+        self.left_empty: dict[str, None] = {}
+        """Some fields that a repeated backfill has not filled, for the log."""
         self.announced = 0
         self._verified = 0
         """The `Fence.started` for which the stored history is known to match this program."""
@@ -167,10 +185,12 @@ class CellMigrations:
         # The usual case: the history has been compared with the program for this fence already.
         if fence.started == self._verified and fence.done >= self._last_pruned:
             return fence, entry is not None
-        applied = self.history(reader)["applied"]
+        history = self.history(reader)
+        applied = history["applied"]
+        fence = as_seen_by(self.version, fence, history)
         if problem := conflict(self.cell.soma_name, self.migrations.values(), fence, applied):
             raise WrongVersion(problem, UNAVAILABLE)
-        is_stored = entry is not None and len(applied) >= fence.started
+        is_stored = entry is not None and len(applied) >= fence.started and not fence.is_set_back
         # A transaction may show its own writes, which can still be rolled back.
         if is_stored and not isinstance(reader, Transaction):
             self._verified = fence.started
@@ -188,6 +208,8 @@ class CellMigrations:
         program, and `adopted` records the last of them.
         """
         writes: list[Write] = [(self.table, FENCE, fence.entry())]
+        if fence.is_set_back:
+            return writes + self._rollback_writes(reader)
         if fence.started and len((history := self.history(reader))["applied"]) < fence.started:
             digests = {
                 number: list(migration.digests) for number, migration in self.migrations.items()
@@ -200,9 +222,35 @@ class CellMigrations:
             adopted = (
                 started_before if started_before > len(history["applied"]) else history["adopted"]
             )
-            row = {"applied": applied | history["applied"], "adopted": adopted}
+            row = {**history, "applied": applied | history["applied"], "adopted": adopted}
+            for number, migration in self.migrations.items():
+                if migration.only_fills and len(history["applied"]) < number <= fence.started:
+                    row[FILLS] = [*row.get(FILLS, ()), number]
             writes.append((self.table, _HISTORY, TableEntry(row)))
         return writes
+
+    def _rollback_writes(self, reader: Reader) -> list[Write]:
+        """Return the writes after which the migrations that this version lacks run again."""
+        stored_fence = reader.get(self.table, FENCE)
+        assert stored_fence is not None
+        entry = reader.get(self.table, PROGRESS)
+        progress = None if entry is None else MigrationProgress(**entry.value)
+        records = self.converter.types.spec.types.records
+        known_fields = {
+            decl.table: [field.stored for field in records[decl.declared.row.name].fields]
+            for decl in self.cell.soma_slots.values()
+            if decl.declared.row.name in records
+        }
+        done = stored_fence.value["done"]
+        history = set_back(self.history(reader), self.version, done, progress, known_fields)
+        return [(self.table, _HISTORY, TableEntry(history)), (self.table, PROGRESS, None)]
+
+    def forbid_rollback(self, transaction: Transaction, number: int) -> None:
+        """Exclude the versions before migration `number`, even if it was only to fill fields."""
+        history = self.history(transaction)
+        if number in history.get(FILLS, ()):
+            fills = [other for other in history[FILLS] if other != number]
+            transaction.write(self.table, _HISTORY, TableEntry({**history, FILLS: fills}))
 
     def first_fence_writes(self, reader: Reader, written: Container[TableHandle]) -> list[Write]:
         """Return the writes that store the first fence of a new database, or [] if none is needed.

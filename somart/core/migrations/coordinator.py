@@ -20,7 +20,8 @@ from ..txn.host import Host
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched
 from .backfill_order import order_conflict, stages
-from .cell_migrations import CellMigrations, Entries, Write, values_of
+from .backfill_slot import bind_snapshots
+from .cell_migrations import CellMigrations, Entries, ReserveKeys, Write, values_of
 from .converter import RowFailure, Rows
 from .history import Fence, held_back, readiness_obstacle
 from .old_form import old_form
@@ -43,13 +44,22 @@ class Migrations(LoopExtension):
 
     stage = Stage.ENCODE
 
-    def __init__(self, app: Host, cells: Iterable[Cell], is_deploying: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        app: Host,
+        cells: Iterable[Cell],
+        is_deploying: Callable[[], bool],
+        reserve_keys: ReserveKeys,
+    ) -> None:
         self._is_deploying = is_deploying
         types = RowTypes(app.spec)
         self._app = app
         peers: dict[str, CellMigrations] = {}
-        peers.update({cell.soma_path: CellMigrations(cell, types, peers) for cell in cells})
+        for owner in cells:
+            peers[owner.soma_path] = CellMigrations(owner, types, peers, reserve_keys)
         self.cells = list(peers.values())
+        for cell in self.cells:
+            bind_snapshots(cell)
         self.declared = {path: [*cell.migrations.values()] for path, cell in peers.items()}
         # Rows cannot be converted on read while a backfill has yet to see them in their old form.
         # So it finishes before the program serves, and so does all that it waits for.
@@ -63,18 +73,19 @@ class Migrations(LoopExtension):
         """The cell and slot name ("" for other tables) of each table that a fence guards."""
         # The fence of a local cell without migrations cannot change, so nothing reads it.
         for cell in (cell for cell in self.cells if cell.version or cell.is_shared):
-            for name, slot in cell.slots.items():
-                self.guarded |= {slot.table: (cell, name), slot.log: (cell, "")}
-            for table in (
-                *(machine.table for machine in cell.cell.soma_bound),
-                app.outboxes.get(cell.cell),
-            ):
-                if table is not None and (table.strong or table.remote):
-                    self.guarded[table] = cell, ""
+            self._guard(cell)
         self.rewriting = [cell for cell in self.cells if cell.last_rewrite]
         """The cells with rewrites, whose states and jobs also need a first fence."""
         self.transactions = 0
         self.status: dict[str, dict[str, Any]] = {}
+
+    def _guard(self, cell: CellMigrations) -> None:
+        for name, slot in cell.slots.items():
+            self.guarded |= {slot.table: (cell, name), slot.log: (cell, "")}
+        machines = (machine.table for machine in cell.cell.soma_bound)
+        for table in (*machines, self._app.outboxes.get(cell.cell)):
+            if table is not None and (table.strong or table.remote):
+                self.guarded[table] = cell, ""
 
     def awaits_deploy(self, cell: CellMigrations) -> bool:
         """Return whether another version may use a cell's rows, so that no migration may start."""
@@ -84,7 +95,9 @@ class Migrations(LoopExtension):
         """Raise WrongVersion if the fence of a cell with only local data excludes this program."""
         for cell in self.cells:
             if not cell.is_shared:
-                cell.fence(self._app.engine.hints())
+                fence, _ = cell.fence(self._app.engine.hints())
+                if fence.is_set_back:  # the first write has to store it
+                    self._guard(cell)
 
     @property
     def delays_start(self) -> bool:
@@ -111,6 +124,7 @@ class Migrations(LoopExtension):
         self.unwrap(transaction)
         for cell in self.cells:
             fence, is_complete = cell.fence(transaction)
+            is_complete = is_complete or fence.is_set_back
             fences[cell] = fence, not is_complete and transaction.get(cell.table, FENCE) is not None
         by_path = {cell.cell.soma_path: fence for cell, (fence, _) in fences.items()}
         if problem := order_conflict(self.declared, by_path):
@@ -185,7 +199,7 @@ class Migrations(LoopExtension):
             cell, slot = self.guarded[table]
             # Even without migrations, a write reads the fence, which may exclude this version.
             fence = reader.fence(cell, table, next(iter(writes.data)))
-            if not cell.version:
+            if not (cell.version or fence.is_set_back):
                 continue
             changes = changes_by_cell.setdefault(cell, {})
             for key, entry in writes.data.items():

@@ -32,12 +32,14 @@ class Fence(NamedTuple):
     Migration `done` has finished. Every row has at least version `floor`, and no row a version
     above `started`, so a program whose last migration is below that must not run.
     `announced` grows whenever a version with another schema starts (`schema/other_versions.py`).
+    If it `is_set_back`, the stored numbers are higher, but allow a rollback (`fills.py`).
     """
 
     done: int = 0
     floor: int = 0
     started: int = 0
     announced: int = 0
+    is_set_back: bool = False
 
     def entry(self) -> TableEntry:
         """Return the row that stores it. Version 0.2.0 accepts no further field in its value."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from time import thread_time
 from typing import Any, Protocol
@@ -20,6 +21,7 @@ import trio
 
 from ..base import limits
 from ..base.loop_health import LoopHealth
+from ..context.call_context import SYSTEM, call_scope
 from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import WrongVersion
 from ..storage.hints import hinted, yield_to_requests
@@ -31,17 +33,9 @@ from .cell_migrations import CellMigrations
 from .constraints import Constraints
 from .coordinator import Migrations
 from .history import Fence, held_back, readiness_obstacle
+from .progress import CHECKING, PROGRESS, REWRITING, WAITING, MigrationProgress
 from .rule_check import NOT_VALIDATED, VALID, RuleCheck, RuleVerdict, affected_rules
-from .steps import (
-    CHECKING,
-    PROGRESS,
-    REWRITING,
-    WAITING,
-    MigrationProgress,
-    MigrationStep,
-    awaits_rules,
-    tables_of,
-)
+from .steps import MigrationStep, awaits_rules, tables_of
 
 Log = Callable[[str], None]
 Gate = Callable[[], Awaitable[None]]
@@ -123,7 +117,7 @@ async def run_migrations(
         if gate is not None:
             await gate()
         for runner in runners:
-            nursery.start_soon(until_fenced, runner.work)
+            nursery.start_soon(until_fenced, runner.keep_working)
 
 
 def _runners(app: MigrationHost, log: Log) -> list[CellRunner]:
@@ -199,6 +193,7 @@ class CellRunner:
             self._migrations.transactions -= 1  # The migration's own transactions are no traffic.
             self._migrations.unwrap(CURRENT.get())
             CURRENT.get().unchecked = True  # it sees rows in their stored form
+            CURRENT.get().row_limit = 0
             return [body(CURRENT.get())]
 
         return (await self._app.run(self._cell.cell, False, unwrapped))[0]
@@ -220,13 +215,17 @@ class CellRunner:
         cell = self._cell
         try:
             (fence, is_stored), rows = await hinted(self._app.engine, self._read)
-            if not is_stored:
+            # An old node that merely lingers must not make the new ones repeat a backfill.
+            if not is_stored and not (fence.is_set_back and cell.is_shared):
                 fence = await self._transact(self._store_fence)
             self._report_readiness(fence)
             progress = MigrationProgress(**rows[PROGRESS]) if PROGRESS in rows else None
             # Only this node advances the migrations of a local cell, so one read is enough.
             if self._fence is None or (cell.is_shared and not self._is_stale_poll(progress, fence)):
                 self._observe(fence, progress)
+            elif fence.done < self.done and self._cell.has_fills:
+                # Only a transaction can tell a rollback from a replica that lags.
+                self._observe(*await self._transact(self._state))
         except WrongVersion:
             raise
         except SomaError as error:
@@ -257,6 +256,13 @@ class CellRunner:
         return fence
 
     # --- working ----------------------------------------------------------------------------------
+
+    async def keep_working(self) -> None:
+        """Do `work`, and again whenever a node of an earlier version has set the fence back."""
+        await self.work()
+        while self._cell.is_shared and self._cell.has_fills:
+            await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+            await self.work()
 
     async def work(self) -> None:
         """Make steps until all migrations are done. Raises WrongVersion."""
@@ -418,12 +424,20 @@ class CellRunner:
         """
         known_done = None if self._fence is None else self._fence.done
         verdict = await self._validate_rules(may_start)
-        self._observe(
-            *await self._commit(size, partial(self._step, may_start, known_done, verdict))
-        )
+        self._cell.draws.clear()
+        with self._step_scope():
+            state = await self._commit(size, partial(self._step, may_start, known_done, verdict))
+        self._observe(*state)
         self._recheck = False
         self._report()
         return not self._is_finished
+
+    def _step_scope(self) -> AbstractContextManager[object]:
+        """Make a step of a backfill a call, so that it takes turns with requests if it is long."""
+        migration = self._cell.migrations.get(self.done + 1)
+        if migration is None or not (migration.backfills and self._cell.is_serving):
+            return nullcontext()
+        return call_scope(self._cell.cell.soma_path, f"migration {migration.number}", "", SYSTEM)
 
     async def _commit(self, size: int, step: Callable[[Transaction], State]) -> State:
         """Commit a step, halving its size until the store accepts it.
@@ -492,7 +506,7 @@ class CellRunner:
             progress = None  # a newer version is checking its rows
         if self._fence is not None:
             for number in range(self._fence.done + 1, fence.done + 1):
-                self._log(f"migration {number} of {self._cell.cell.soma_name}: done")
+                self._report_end(f"migration {number} of {self._cell.cell.soma_name}")
         if progress != self.progress:
             self._progress_changed_at = trio.current_time()
         # Free the memory that only the check of the rows needs.
@@ -503,6 +517,15 @@ class CellRunner:
         self._fence = fence
         self.progress = progress
         self._unvalidated = min(self._unvalidated, fence.done)
+
+    def _report_end(self, title: str) -> None:
+        if left_empty := self._cell.left_empty:
+            self._log(
+                f"warning: {title} has run again after a rollback, and has not filled fields that"
+                f" this version had stored as (), such as {', '.join(left_empty)}"
+            )
+            left_empty.clear()
+        self._log(f"{title}: done")
 
     def _report_readiness(self, fence: Fence) -> None:
         """Mark the node as not ready while a held migration keeps a slot from being written."""

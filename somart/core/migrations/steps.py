@@ -16,10 +16,10 @@ A migration goes through these phases. A step processes one page of one table, o
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from ..storage.interface import KeyRange, TableHandle
-from ..storage.rows import Item, Key, TableEntry
+from ..storage.rows import Item, TableEntry
 from ..txn.transaction import Transaction, prefetch
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
@@ -30,40 +30,21 @@ from .converter import RowFailure
 from .history import Fence
 from .job_conversions import JobConversion, JobIsRunning
 from .leftover_jobs import leftover_job_passes
+from .progress import (
+    BACKFILLING,
+    CHECKING,
+    CLEANING,
+    CONVERTING,
+    CONVERTING_JOBS,
+    PROGRESS,
+    REWRITING,
+    WAITING,
+    MigrationProgress,
+)
 from .rewrites import rewrite_passes
 from .rule_check import RuleVerdict
 from .stamps import stamp_of, unstamped
 from .version_conversion import VersionConversion
-
-PROGRESS = "progress"
-"""The key of the progress row."""
-CHECKING = "checking"
-WAITING = "waiting"
-BACKFILLING = "backfilling"
-CONVERTING = "converting"
-CLEANING = "cleaning up"
-CONVERTING_JOBS = "converting jobs"
-REWRITING = "rewriting"
-
-
-@dataclass(frozen=True)
-class MigrationProgress:
-    """How far migration `number` has come. The fields are stored under these names.
-
-    `part` is an index into `tables_of` the phase, and `after` the last key processed in that table,
-    or None at its start. `rows` counts the rows of the phase so far. `runner` names the process
-    that made the last step. `error` says why that step failed, and `failed` has the keys of the
-    rows involved.
-    """
-
-    number: int
-    phase: str = CHECKING
-    part: int = 0
-    after: Key = None
-    rows: int = 0
-    runner: str = ""
-    error: str = ""
-    failed: list[Key] = field(default_factory=list)
 
 
 class MigrationStep:
@@ -229,6 +210,9 @@ class MigrationStep:
             if fence.started < number and not may_start:
                 return progress
             fence = fence._replace(started=max(fence.started, number))
+            if not self._migration.only_fills:  # the backfills that it follows cannot run after it
+                for path, awaited in self._migration.waits_for:
+                    self._cell.peers[path].forbid_rollback(self._transaction, awaited)
             phase = BACKFILLING if self._migration.backfills else CONVERTING
         elif progress.phase == BACKFILLING:
             phase = CONVERTING

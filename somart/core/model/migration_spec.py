@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import NamedTuple
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 from ..errors import SomaError
 from .program_spec import Prop
@@ -42,6 +42,7 @@ class ConversionSpec(NamedTuple):
     their workflow. `awaited` has each new state that waits for a job, and that job.
     If `new` belongs to a migration file, `later` is the type as which the row is read next.
     Jobs are converted `on_read` unless the program could then miss one, as `cancel` would.
+    A backfill that allows a rollback has the stored names of the optional fields that it `fills`.
     """
 
     source: str
@@ -57,6 +58,7 @@ class ConversionSpec(NamedTuple):
     awaited: tuple[tuple[str, str], ...] = ()
     later: str = ""
     on_read: bool = False
+    fills: tuple[str, ...] = ()
 
 
 def unmarked(state: str) -> str:
@@ -109,6 +111,8 @@ class BackfillSlotSpec(NamedTuple):
     slot: str
     type: str
     is_written: bool = False
+    layout: Mapping[str, Any] = {}
+    """The indexes and plans of the backfill's queries, as keywords of a `SlotDecl`."""
 
 
 class MigrationSpec(NamedTuple):
@@ -146,6 +150,11 @@ class MigrationSpec(NamedTuple):
     def is_rolling(self) -> bool:
         """Whether the previous version can serve beside this one until it starts."""
         return not (self.is_offline or self.irreversible or self.superseded_by)
+
+    @property
+    def only_fills(self) -> bool:
+        """Whether the previous version can return after it, unless it has replaced a value."""
+        return any(step.fills for step in self.backfills)
 
     @property
     def rekeyed(self) -> list[str]:

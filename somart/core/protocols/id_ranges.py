@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
 from random import Random
+
+from ..values import Value
 
 TABLE = "ids"
 """The system table that holds the allocation state."""
@@ -22,6 +26,7 @@ _RESTORED_GAP = 1 << 32
 _RESTORED_REGION = 1 << 50
 Span = tuple[int, int]
 """The first and last id of a block."""
+_ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
 
 
 def is_frontier_id(number: int) -> bool:
@@ -55,3 +60,13 @@ def region_after_restore(rng: Random) -> Span:
     """
     first = RESTORED_LAST + 1 + REGION_FIRST + rng.randrange(_RESTORED_REGION // 2)
     return first, first + _RESTORED_REGION - 1
+
+
+def ids_in(key: Value) -> Iterator[int]:
+    """Yield the ids in a key such as 7, "u7", "ann/7" or ("ann", 7) that a counter could reach."""
+    parts = key if type(key) is list else [key]
+    for part in parts:
+        if type(part) is str and (match := _ID.fullmatch(part)):
+            part = int(match[1])
+        if type(part) is int and part < RESTORED_LAST:
+            yield part

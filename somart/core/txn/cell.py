@@ -8,7 +8,7 @@ it. See `program_spec.py` for a complete example.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextvars import ContextVar
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
@@ -63,8 +63,8 @@ from .policy_host import PolicyHost
 from .slots.slot_decl import SlotDecl
 from .transaction import CURRENT, Abandoned, Mark, TransactionHost, fetched
 
-BACKFILL_SLOTS: ContextVar[Mapping[str, Any]] = ContextVar("somart_backfill_slots")
-"""The slots of the running backfill, by the names in its file."""
+BACKFILL: ContextVar[Any] = ContextVar("somart_backfill")
+"""The running `migrations.backfill.Backfill`."""
 
 F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
@@ -397,9 +397,13 @@ class Cell:
 
     def soma_backfill(self, slot: str, operation: str, *operands: Value) -> Value:
         """Return the result of an operation on a slot of the running backfill."""
-        if (slots := BACKFILL_SLOTS.get(None)) is None:
+        return getattr(self.soma_running_backfill().slots[slot], operation)(*operands)
+
+    def soma_running_backfill(self) -> Any:
+        """Return the backfill whose code is running. Raises SomaError outside a migration."""
+        if (backfill := BACKFILL.get(None)) is None:
             raise type_error("only its migration can run a backfill")
-        return getattr(slots[slot], operation)(*operands)
+        return backfill
 
     def savepoint(self) -> Mark:
         """Return a savepoint for the start of a `try`."""

@@ -71,8 +71,8 @@ class ExhaustivePlans(ProgramPlans):
         longest = [a for a in distinct if not any(program_plans._is_prefix(a, b) for b in distinct)]
         return len(longest) <= limit
 
-    def _drop_unused_indexes(self):
-        cases = [case for case in self._all_cases() if case.source.slot[1].name == "rows"]
+    def _drop_unused_indexes(self, runs):
+        cases = [case for case in self._all_cases(runs) if case.source.slot[1].name == "rows"]
         slot = cases[0].source.slot
         needed = {index for case in cases for index in self.plan(case).indexes}
         columns = {index.columns for index in needed}

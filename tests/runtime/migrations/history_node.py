@@ -17,8 +17,9 @@ from somac.cli.run_commands.serve import serve_parser
 from somart.core.base import limits
 from somart.core.executor.app import configured
 from somart.core.migrations.backfill import Backfill
+from somart.core.migrations.progress import BACKFILLING
 from somart.core.migrations.runner import CellRunner
-from somart.core.migrations.steps import BACKFILLING, MigrationStep
+from somart.core.migrations.steps import MigrationStep
 from somart.core.node.options import options_of
 from somart.core.node.process import ServerNode
 from somart.core.node.shutdown_signals import ShutdownController

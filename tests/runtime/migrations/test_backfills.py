@@ -9,6 +9,7 @@ from somac.formatter import format_text
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.core.migrations.runner import CellRunner
+from somart.core.operations import prometheus
 from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
@@ -226,6 +227,8 @@ def test_a_failing_row_is_named_and_can_be_repaired(shop):
         call("put", 4, {"user": "bob"})
         with pytest.raises(SomaError, match=failure):
             call.finish()
+        gauges = {family.name: family.samples for family in prometheus._machinery(call.app)}
+        assert [sample.value for sample in gauges["soma_stopped_migrations"]] == [1]
     assert "cannot backfill row" in plan(shop, "data")
     with shop.started(spec=previous) as call:
         call("enrol", "bob", {"lang": "en", "visits": 0})
@@ -321,8 +324,8 @@ def test_wrong_backfills(shop):
         ("users", "clients", "has no such slot"),
         ("in orders", "in users", "a slot of its own cell"),
         ("Map<Int, Order>", "List<Order>", "only Maps"),
-        ("users[row.user]?.lang", '"{now()}"', "the same rows everywhere"),
-        ("users[row.user]?.lang", '"{users.len}"', "cannot use 'users' in this way"),
+        ("users[row.user]?.lang", '"{print(1)}"', "a backfill cannot use `print`"),
+        ("users[row.user]?.lang", '"{users.backend}"', "cannot use 'users' in this way"),
         ("?.lang", "?.visits", "expected String"),
         ("set(key,", "set(row.user,", "key of slot 'orders'"),
         ("visits: Int", "visits: Bool", "has changed since migration 1"),
