@@ -12,7 +12,7 @@ from somart.core.schema.model import schema_of
 
 from ...check.storage.migrations import migration_errors
 from ...data.findings import NOTHING_COMPARED, MigrationFinding, warning
-from ...data.missing_migrations import History
+from ...data.missing_migrations import History, migrations_in
 from ...data.schema_entries import entries_of
 from ...data.schema_file import read_schema_file, schema_path
 from ...frontend.base.gc_pause import gc_paused
@@ -126,6 +126,9 @@ def _problems(version: Version) -> list[MigrationFinding]:
     """Return nothing if the file describes the program, or else what `--write` has to do."""
     path, recorded = schema_path(version.unit.path), read_schema_file(version.unit.path)
     if recorded is None:
+        numbers = [(cell, x.number) for cell, _, x in migrations_in(version.program)]
+        if len(set(numbers)) < len(numbers):  # the compiler's error explains that conflict
+            return []
         return [MigrationFinding("breaks", f"{path} has a merge conflict, or is invalid", _WRITE)]
     if recorded.cells == entries_of(version.schema, version.history):
         return []

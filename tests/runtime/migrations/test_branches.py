@@ -433,7 +433,7 @@ def test_of_two_migrations_with_one_number_the_deleted_one_is_written_again(
     shop.change(WEIGHT)
     shop.git("tag", "deployed")
     shop.put(ORDER | {"lines": [{"sku": "tea", "units": 2, "weight": 7, "memo": "hot"}]})
-    shop.git("merge", "bob", code=int(is_same_slot))
+    shop.git("merge", "bob", code=1)  # the digests differ
     if is_same_slot:
         shop.git("checkout", "--ours", "migrations")
     else:
