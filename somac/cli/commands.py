@@ -37,6 +37,7 @@ from .options import (
     Json,
     KeyFile,
     Roles,
+    SkipMigrations,
     User,
     connects_to_node,
     has_bus_options,
@@ -661,7 +662,7 @@ def export(
     key_file: KeyFile = None,
     program: Annotated[
         str | None,
-        typer.Option(metavar="FILE", help="The running program; needed during a migration."),
+        typer.Option(metavar="FILE", help="The running program, which converts older rows."),
     ] = None,
     plain: Annotated[
         bool,
@@ -709,17 +710,42 @@ def _text(metavar: str, description: str, *names: str) -> object:
     return typer.Option(*names, metavar=metavar, help=description, show_default=False)
 
 
+_Source = Annotated[
+    str, typer.Argument(metavar="SOURCE", help="A file, a backup, or a PostgreSQL URL.")
+]
+_KeyColumns = Annotated[
+    str, _text("COLUMNS", "The key's columns (default: primary key, key, id); a backup's key.")
+]
+_Where = Annotated[str, _text("CONDITION", "Recover a backup's rows, as in 'row.org == 7'.")]
+_DateFormat = Annotated[
+    list[str] | None, _text("[COLUMN=]FORMAT", "How dates are written, such as %d/%m/%Y.")
+]
+_Trim = Annotated[
+    bool, typer.Option("--trim", help="Remove padding and text marks from CSV cells.")
+]
+_AcceptLoss = Annotated[
+    list[str] | None, _text("COLUMN", "Allow a lossy conversion ('*': in all columns).")
+]
+_Existing = Annotated[
+    str, _text("ACTION", "For stored rows: keep, replace, append, or mirror (also deletes).")
+]
+_DeferRules = Annotated[
+    bool, typer.Option("--defer-rules", help="Validate rules only after the last row.")
+]
+_DryImport = Annotated[
+    bool, typer.Option("--dry-run", help="Import into a temporary copy of the data.")
+]
+
+
 @app.command("import")
 @connects_to_node
 def import_data(
     endpoint: NodeEndpoint,
-    source: Annotated[
-        str, typer.Argument(metavar="SOURCE", help="A file, an export, or a PostgreSQL URL.")
-    ] = "",
+    source: _Source = "",
     into: Annotated[str, _text("SLOT", "The slot (default: named like the file or table).")] = "",
-    key: Annotated[
-        str, _text("COLUMNS", "The key's columns (default: primary key, key, id).")
-    ] = "",
+    key: _KeyColumns = "",
+    where: _Where = "",
+    tenant: Annotated[str, _text("KEY", "Recover all rows of a tenant from a backup.")] = "",
     state: Annotated[str, _text("[MACHINE=]COLUMN", "The column of the entities' states.")] = "",
     field: Annotated[list[str] | None, _text("FIELD=COLUMN", "Read a field from a column.")] = None,
     query: Annotated[str, _text("SQL", "What to read from SQLite or PostgreSQL.")] = "",
@@ -730,35 +756,26 @@ def import_data(
     decimal: Annotated[str | None, _text("CHAR", "The decimal sign of amounts.")] = None,
     skip: Annotated[int, _text("N", "The lines above the header.")] = 0,
     timezone: Annotated[str, _text("ZONE", "The zone of times that have none.")] = "",
-    date_format: Annotated[
-        list[str] | None, _text("[COLUMN=]FORMAT", "How dates are written, such as %d/%m/%Y.")
-    ] = None,
+    date_format: _DateFormat = None,
     json_column: Annotated[list[str] | None, _text("COLUMN", "A column of JSON text.")] = None,
-    trim: Annotated[
-        bool, typer.Option("--trim", help="Remove padding and text marks from CSV cells.")
-    ] = False,
-    accept_loss: Annotated[
-        list[str] | None, _text("COLUMN", "Allow a lossy conversion ('*': in all columns).")
-    ] = None,
-    existing: Annotated[
-        str, _text("ACTION", "For stored rows: keep, replace, append, or mirror (also deletes).")
-    ] = "",
+    trim: _Trim = False,
+    accept_loss: _AcceptLoss = None,
+    existing: _Existing = "",
     discard_rehearsal: DiscardRehearsal = False,
-    defer_rules: Annotated[
-        bool, typer.Option("--defer-rules", help="Validate rules only after the last row.")
-    ] = False,
+    defer_rules: _DeferRules = False,
+    skip_migrations: SkipMigrations = False,
     last_id: Annotated[int, _text("N", "Continue the slot's next_id() above N.")] = 0,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Import into a temporary copy of the data.")
-    ] = False,
-    program: Annotated[str | None, _text("FILE", "The running program, for a dry run.")] = None,
+    dry_run: _DryImport = False,
+    program: Annotated[str | None, _text("FILE", "The program, for a dry run or a backup.")] = None,
     key_file: KeyFile = None,
     file_dir: FileDir = None,
 ) -> None:
-    """Load a database, a query, CSV or JSON Lines into slots.
+    """Load a database, CSV, JSON Lines or rows of a backup into slots.
 
     In place of HOST:PORT, name the directory of a project that is not running.
     """
+    from somart.core.backends.backup_file import is_backup
+
     from ..data.import_options import ImportOptions
     from .data_commands.import_data import project_of, run_import
 
@@ -772,11 +789,19 @@ def import_data(
         accepted_losses=accept_loss or [],
         trim=trim,
         discards_rehearsal=discard_rehearsal,
+        where=where,
+        tenant=tenant,
+        skips_migrations=skip_migrations,
         file_dir=file_dir,
     )
     if project := project_of(endpoint):
         program = program or entry_of(project)
-    _done(run_import(endpoint, options, program_path(program) if dry_run else None, key_file))
+    if is_backup(source):
+        from .data_commands.recover_rows import recover_rows
+
+        _done(recover_rows(endpoint, options, program_path(program), dry_run, key_file))
+    else:
+        _done(run_import(endpoint, options, program_path(program) if dry_run else None, key_file))
 
 
 @app.command()

@@ -34,6 +34,9 @@ Databases = Annotated[list[str] | None, declaration(common.DATABASES)]
 DiscardRehearsal = Annotated[
     bool, typer.Option("--discard-rehearsal", help="With mirror: delete all jobs, runs and states.")
 ]
+SkipMigrations = Annotated[
+    bool, typer.Option("--skip-migrations", help="Accept an export that has had other migrations.")
+]
 KeyFile = Annotated[Path | None, declaration(common.KEY_FILE)]
 User = Annotated[str | None, declaration(common.USER)]
 Roles = Annotated[list[str] | None, declaration(common.ROLES)]

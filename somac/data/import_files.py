@@ -72,9 +72,12 @@ class ExportedFiles:
 
     def send_for(self, rows: list[str], replaces: bool) -> None:
         """Send the files that the node needs to store some encoded rows. Raises SomaError."""
-        if not any(FILE_TYPE in row for row in rows):
-            return
-        for digest in self._send(ImportRequest("files", "", rows, replaces)).lacking:
+        if any(FILE_TYPE in row for row in rows):
+            self.send_lacking(ImportRequest("files", "", rows, replaces))
+
+    def send_lacking(self, request: ImportRequest) -> None:
+        """Send the files that the node lists in its response to a request. Raises SomaError."""
+        for digest in self._send(request).lacking:
             if (path := self._path(digest)) is None:
                 raise SomaError("the node has named a file that the export does not have")
             with path.open("rb") as file:

@@ -29,6 +29,9 @@ class ImportOptions:
     accepted_losses: Sequence[str] = ()
     trim: bool = False
     discards_rehearsal: bool = False
+    where: str = ""
+    tenant: str = ""
+    skips_migrations: bool = False
     file_dir: Path | None = None
     record: Path | None = None
     """The file in which the project has recorded the tables of its source."""

@@ -30,6 +30,7 @@ from somart.data_commands.staged_changes import Write
 
 from .bulk_load import BulkLoad, Pending
 from .column_readers import ColumnReaders, LossyConversion
+from .export_record import RECORD_TABLE, record_of_tables, require_migrations
 from .import_checksums import Comparison, TableChecksum
 from .import_files import ExportedFiles, accept_descriptions
 from .import_mapping import (
@@ -93,13 +94,16 @@ class Importer:
         node = send(ImportRequest("begin"))
         self._targets, self._codecs = node.targets, Codecs(node.types or StoredTypes())
         self._slots = TableTargets(self._targets, self._codecs, self._warn)
-        # Rows are escaped twice on their way.
-        self._batch_chars = min(limits.IMPORT_BATCH_BYTES, (node.max_body or 1 << 30) // 16)
+        self._batch_chars = node.batch_chars
+        self._migrations = {} if options.skips_migrations else node.migrations
+        self._has_record = False
         self._files = ExportedFiles(options.source, options.file_dir, send, self._batch_chars)
         accept_descriptions(self._codecs)
 
     def run(self) -> None:
         """Import all rows."""
+        if record := record_of_tables(self._options.source):
+            self._check_record(record)
         self._reject_remains()
         if last := self._options.last_id:
             target = self._require(self._options.into).name
@@ -115,6 +119,10 @@ class Importer:
                     reason = "because this node may not keep all its rows"
                     self._warn(f"{table.target} is not compared, {reason}")
         self._end()
+
+    def _check_record(self, record: str) -> None:
+        require_migrations(record, self._migrations)
+        self._has_record = True
 
     def _end(self) -> None:
         """End the import, and wait for the indexes that the node has postponed."""
@@ -346,6 +354,9 @@ class Importer:
     def _json_writes(self, table: SourceTable, number: int, line: str) -> list[Write]:
         if type(cells := load_json(line)) is not dict:
             raise mismatch("one JSON object on each line", cells)
+        if cells.get("table") == RECORD_TABLE:
+            self._check_record(line)
+            return []
         if line.startswith('{"table"') and "." in str(cells["table"]):
             table = table._replace(name=str(cells.pop("table")))
         return self._writes(table, number, cells)
@@ -369,6 +380,11 @@ class Importer:
             machine = self._machine(target, options.state.rpartition("=")[0])
         table = table._replace(name=name)
         mapping = RowMapping(target, machine, columns, options, self._codecs, table, self._readers)
+        if mapping.is_export and not self._has_record and any(self._migrations.values()):
+            self._warn(
+                "the export does not record its migrations, so its rows are not converted:"
+                " if it is older than the last one, import from a backup instead"
+            )
         for column in sorted(mapping.unused):
             self._warn(f"{target.name} has no field for the column '{column}' (see --field)")
         return mapping

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from importlib.util import find_spec
 from inspect import isawaitable
@@ -25,13 +26,12 @@ from ..core.base.data_files import InMemoryFiles
 from ..core.base.generated_modules import execute_module
 from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, Identity, call_scope
-from ..core.errors import FINAL, UNDEFINED_VARIABLE, SomaError
+from ..core.errors import FAILURES, FINAL, UNDEFINED_VARIABLE, SomaError, as_soma_error
 from ..core.executor.audit.edit_log import Author
 from ..core.executor.audit.operator_writes import finish_operator_write
 from ..core.executor.awaited_jobs import missing_job_warnings
 from ..core.model.program_spec import QUERY_METHOD
 from ..core.model.slot_properties import is_history
-from ..core.model.wire_form import WireForm
 from ..core.model.workflow_spec import is_generated
 from ..core.parts import RUNTIME
 from ..core.protocols.wire.messages import Command, Done, Status
@@ -40,10 +40,11 @@ from ..core.txn import preempt
 from ..core.txn.cell import Cell
 from ..core.txn.transaction import CURRENT
 from ..core.validation.claims import stated_request
-from ..core.values import Value, text
+from ..core.values import Value
 from ..core.values.file_references import described
 from ..core.values.json_codec import InvalidJSON, parse_json, to_json
 from .handler_calls import HandlerCalls
+from .literals import Literals, inert_text
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
@@ -52,6 +53,8 @@ COMPILER = "_compiler"
 """The directory of a package to which `soma build --eval` copies the compiler."""
 
 _HANDLER = "_soma_eval"
+_ESCAPED_BRACE = re.compile(r"(?<!\\)(\\\\)*\\u007[bd]")
+"""The sign of a value that was pasted from the usual output."""
 
 
 class StatedCaller(msgspec.Struct):
@@ -77,6 +80,7 @@ class EvalRequest(msgspec.Struct):
     json: bool = False
     variables: tuple[str, str] | None = None
     skip_rules: bool = False
+    literal: bool = False
 
 
 async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Done | Status:
@@ -134,6 +138,8 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
     variables = {} if request.variables is None else decode(*request.variables)
     if not isinstance(variables, dict):
         raise SomaError("invalid request: the variables are not a Map")
+    if request.write and _ESCAPED_BRACE.search(request.code) and not app.spec.has.modern_syntax:
+        raise SomaError("this edition has no `\\u` escapes: print the value with --literal")
     clock, stated = _Deadline(), _stated_request(app, request.by)
     compiled = await _compile(app, request, list(variables))
     cell, method = _bind(app, compiled["python"], compiled["files"], clock, stated)
@@ -158,7 +164,7 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
                 *compiled["warnings"].splitlines(),
                 *missing_job_warnings(app, transaction),
             ],
-            **_shown(request, app.spec.to_wire, *(value[1:] if ended else (value, variables))),
+            **_shown(request, app, *(value[1:] if ended else (value, variables))),
         }
 
     app.enable_time_slicing(always=True)
@@ -169,18 +175,44 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
     return response
 
 
-def _shown(
-    request: EvalRequest, to_wire: WireForm, value: Value, variables: Value
-) -> dict[str, Any]:
-    value = described(value)
-    shown = to_json(to_wire(value)) if request.json else None if value is None else text(value)
+async def compiled_function(
+    app: App, cell: Cell, code: str, variables: list[str]
+) -> Callable[..., Awaitable[Value]]:
+    """Return code as a function of its variables, to call in a transaction. Raises SomaError."""
+    compiled = await _compile(app, EvalRequest(code, cell=cell.soma_name), variables)
+    clock, end = _Deadline(), app.new_key()
+    _, method = _bind(app, compiled["python"], compiled["files"], clock, None)
+
+    async def call(*args: Value) -> Value:
+        clock.start()
+        try:
+            value = await clock.run(method, end, *args)
+        except FAILURES as error:
+            raise as_soma_error(error) from None
+        return value[1] if isinstance(value, list) and value[:1] == [end] else value
+
+    return call
+
+
+def _printed(request: EvalRequest, app: App, value: Value) -> str | None:
+    if request.json:
+        return to_json(app.spec.to_wire(described(value)))
+    if value is None:
+        return None
+    if request.literal:
+        return Literals(app.spec.types, app.spec.has.modern_syntax).of(value)
+    return inert_text(described(value))
+
+
+def _shown(request: EvalRequest, app: App, value: Value, variables: Value) -> dict[str, Any]:
+    shown = _printed(request, app, value)
     encoded = None if request.variables is None else encode(storable(variables))
     if len(shown or "") + len(encoded[1] if encoded else "") > limits.EVAL_RESULT_CHARS:
         raise SomaError(
             f"the result has more than {limits.EVAL_RESULT_CHARS} characters: "
             "narrow it with `take`, or use `soma export`"
         )
-    return {"result": shown, "variables": encoded}
+    return {"result": shown, "variables": encoded, "literal": request.literal}
 
 
 async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict[str, Any]:

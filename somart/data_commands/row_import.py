@@ -24,13 +24,13 @@ from ..core.executor.transaction_loop import memory_only
 from ..core.model.stored_types import IN_VALUES, StoredTypes
 from ..core.protocols.id_ranges import RESTORED_LAST, ids_in
 from ..core.protocols.wire.messages import Command, Status
-from ..core.storage.interface import KeyRange, TableHandle
-from ..core.storage.rows import Key
+from ..core.schema.model import digest_of, schema_of
+from ..core.storage.interface import KeyRange
 from ..core.storage.value_codec import decode, encode
 from ..core.txn.machines.entity_state_machine import Machine
 from ..core.txn.prefetch.read_ahead import KeyCollector, rows_of
 from ..core.txn.slots.slot import Slot
-from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch
+from ..core.txn.transaction import CURRENT, Transaction, fetched, prefetch
 from ..core.values import Value, equal, text
 from ..core.values.file_references import FileReference
 from ..core.values.row_digest import row_digest
@@ -43,17 +43,18 @@ from .imported_files import (
     release_files,
     with_ids,
 )
+from .recovered_rows import Checks, Outcome, RecoveredRow, RecoveredRows
 from .rehearsal_remains import RehearsalRemains
-from .staged_changes import OUTAGES, STAGED, Deletion, StagedChanges, Write
+from .staged_changes import OUTAGES, OVERRIDE, STAGED, Deletion, StagedChanges, Write, written_since
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
+    from ..core.txn.cell import Cell
 
 _DIGEST_ROWS = 4 * limits.IMPORT_ROWS
-_OVERRIDE = "--defer-rules"
 _StepName = (
     Literal["begin", "store", "list", "digest", "advance", "end", "index"]
-    | Literal["remains", "discard", "keys", "stage", "mirror", "files", "content"]
+    | Literal["remains", "discard", "keys", "stage", "mirror", "files", "content", "recover"]
 )
 
 
@@ -80,7 +81,8 @@ class ImportRequest(msgspec.Struct):
     if their number is `after`. "keys" is "digest" with the keys of the rows. "remains" lists the
     jobs, runs and states, and "discard" also deletes them. "files" lists the files that
     the next "store" needs, and "content" adds a part to the one whose digest is `token`.
-    "index" continues the build of indexes that "end" has announced.
+    "index" continues the build of indexes that "end" has announced. "recover" is "mirror" for
+    the rows of a backup, under `checks`, and "files" with a `token` is about those.
     """
 
     step: _StepName
@@ -93,6 +95,7 @@ class ImportRequest(msgspec.Struct):
     token: str = ""
     deletions: list[Deletion] = []
     content: bytes = b""
+    checks: Checks = "all"
 
 
 class ImportResponse(msgspec.Struct):
@@ -110,7 +113,7 @@ class ImportResponse(msgspec.Struct):
     keys: list[tuple[int | str, str | None]] = []
     """Each key as it is stored and as it is printed. A log record has no printed key."""
     failure: str = ""
-    """Why "mirror" has changed nothing."""
+    """Why "mirror" or "recover" has changed nothing."""
     is_too_large: bool = False
     remains: list[str] = []
     """A line for each table with jobs, runs or states."""
@@ -118,6 +121,17 @@ class ImportResponse(msgspec.Struct):
     """The digests of the files to send."""
     indexed: int | None = None
     """How many index entries the step has computed, if "index" has to follow."""
+    schema: str = ""
+    """The digest of the program's schema."""
+    migrations: dict[str, int] = {}
+    """The last migration of each cell, or 0."""
+    outcomes: list[Outcome] = []
+    """What "recover" has done with each row."""
+
+    @property
+    def batch_chars(self) -> int:
+        """The size of the rows in one request. They are escaped twice on their way."""
+        return min(limits.IMPORT_BATCH_BYTES, (self.max_body or 1 << 30) // 16)
 
 
 async def import_rows(app: App, command: Command, log: Callable[[str], None]) -> Status:
@@ -147,8 +161,8 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
         await receive_content(app, request.token, request.content)
     elif request.step == "stage":
         step.stage(rows)
-    elif request.step == "mirror":
-        await step.mirror()
+    elif request.step in ("mirror", "recover"):
+        await step.commit_staged()
     elif request.step in ("remains", "discard"):
         remains = RehearsalRemains(app, request.by)
         step.response.remains = await remains.describe()
@@ -170,10 +184,11 @@ class _Step:
         self._declared: list[Target] = []
         self._cells, self._logs = {}, set[str]()
         for cell in (app.cells[kind.soma_path] for kind in app.spec.all_cells):
-            prefix = ".".join([*cell.soma_path.split(".")[:-1], cell.soma_name, ""])
             for decl in cell.soma_slots.values():
-                slot, name = getattr(cell, decl.attribute), prefix + decl.name
-                self._targets[name], self._cells[name] = getattr(slot, "local", slot), cell
+                bound = getattr(cell, decl.attribute)
+                slot = getattr(bound, "local", bound)
+                name = target_name(cell, slot)
+                self._targets[name], self._cells[name] = slot, cell
                 has_ids = decl.table in app.spec.storage.id_sources
                 self._row_types[name] = decl.declared.row.text
                 scale, rules = cell.soma_scale, self._targets[name].table.rules
@@ -185,15 +200,16 @@ class _Step:
                 if decl.declared.name in ("List", "Log"):
                     self._logs.add(name)
             for machine in cell.soma_bound:
-                name = prefix + machine.decl.name
-                if name in self._targets:
-                    name += "#machine"
+                name = target_name(cell, machine)
                 self._targets[name], self._cells[name] = machine, cell
                 self._declared.append(Target(name))
 
     def describe(self) -> None:
         spec = self._app.spec
         self.response = ImportResponse(self._declared, spec.types, spec.manifest.serve.max_body)
+        schema = schema_of(spec)
+        self.response.schema = digest_of(schema)
+        self.response.migrations = {cell: schema.migrations.get(cell, 0) for cell in schema.cells}
 
     def _target(self, name: str) -> Slot | Machine:
         if name not in self._targets:
@@ -208,7 +224,9 @@ class _Step:
     async def run(self, target: str, body: Callable[..., Any], *args: Any) -> Any:
         """Run a transaction in the cell of a target."""
         self._target(target)
-        with call_scope(self._cells[target].soma_path, BY_HAND, self._request.by, SYSTEM):
+        action = "recovery" if self._request.step == "recover" else "import"
+        author = f"{action} by {self._request.by}"
+        with call_scope(self._cells[target].soma_path, BY_HAND, author, SYSTEM):
             return await self._app.run(self._cells[target], True, body, args)
 
     async def list_log(self) -> None:
@@ -242,19 +260,36 @@ class _Step:
         changes.writes += [write for row in rows for write in row]
         changes.deletions += self._request.deletions
 
-    async def mirror(self) -> None:
+    async def commit_staged(self) -> None:
         """Commit all staged changes, or report why none is made."""
         changes = STAGED.pop(self._app, None) or StagedChanges("")
         count = len(changes.writes) + len(changes.deletions)
         if not count or (changes.token, count) != (self._request.token, self._request.after):
             raise SomaError("the node has restarted, or another import has begun")
+        apply = self._recover if self._request.step == "recover" else self._apply
         try:
-            await self.run((changes.writes or changes.deletions)[0][0], self._apply, changes)
+            await self.run((changes.writes or changes.deletions)[0][0], apply, changes)
         except SomaError as error:
             if error.kind in OUTAGES or error.definite is False:
                 raise
             self.response.failure = error.bare_message
             self.response.is_too_large = error.kind == TOO_LARGE
+        finally:
+            await release_files(self._app)
+
+    async def _recover(self, changes: StagedChanges) -> None:
+        transaction, request = CURRENT.get(), self._request
+        transaction.row_limit, transaction.unchecked = 0, request.checks != "all"
+        writes = changes.writes
+        ids = files.ids if (files := RECEIVING.get(self._app)) else {}
+        if self._app.files is not None:
+            writes = [(name, key, with_ids(row, ids)) for name, key, row in writes]
+        await fetched(self._raise_floors, _recovered_values(writes))
+        rows = RecoveredRows(self._app, self._target, writes, request.replace, request.checks)
+        await rows.store()
+        self.response.outcomes = rows.outcomes
+        self.response.rejected = [(at, reason, True) for at, reason in rows.reasons.items()]
+        self.response.warnings = await self._finish(transaction, is_checked=True)
 
     async def _apply(self, changes: StagedChanges) -> None:
         transaction = CURRENT.get()
@@ -270,7 +305,7 @@ class _Step:
         """Apply the rules that the commit does not check, and return warnings."""
         if (rules := self._app.rules) is not None and transaction.has_writes:
             if not (is_checked or transaction.unchecked):
-                await rules.check_unenforced(transaction, _OVERRIDE)
+                await rules.check_unenforced(transaction, OVERRIDE)
             rules.forget_unenforced(transaction)
         return missing_job_warnings(self._app, transaction)
 
@@ -283,6 +318,8 @@ class _Step:
     async def expect_files(self, writes: Sequence[Write]) -> None:
         """List the files of the writes that will change a row, and prepare to receive them."""
         await release_files(self._app)
+        if self._request.token and (staged := STAGED.get(self._app)):
+            writes = _recovered_values(staged.writes)
         writes = [write for write in writes if references_in(write[2])]
         needed: list[FileReference] = []
         for start in range(0, len(writes), limits.IMPORT_ROWS):
@@ -356,8 +393,8 @@ class _Step:
                 is_written = any([await fetched(self._write, *write) for write in row])
                 unchanged += not is_written
                 if each and rules is not None and not transaction.unchecked:
-                    await rules.check(transaction, changes := _written_since(transaction, mark))
-                    await rules.check_unenforced(transaction, _OVERRIDE, changes)
+                    await rules.check(transaction, changes := written_since(transaction, mark))
+                    await rules.check_unenforced(transaction, OVERRIDE, changes)
             except SomaError as error:
                 if error.kind in OUTAGES:
                     raise
@@ -410,9 +447,16 @@ class _Step:
             reserve_ids(self._app, self._target(name).table.name, used)
 
 
-def _written_since(transaction: Transaction, mark: Mark) -> dict[TableHandle, list[Key]]:
-    recent, writes = transaction.journal[mark[0] :], transaction.writes.items()
-    return {table: [key for of, key, _ in recent if of is own] for table, own in writes}
+def target_name(cell: Cell, target: Slot | Machine) -> str:
+    """Return the name by which an import addresses a slot or a state machine."""
+    name = target.name if isinstance(target, Slot) else target.decl.name
+    if isinstance(target, Machine) and name in cell.soma_slots:
+        name += "#machine"
+    return ".".join([*cell.soma_path.split(".")[:-1], cell.soma_name, name])
+
+
+def _recovered_values(writes: Sequence[Write]) -> list[Write]:
+    return [(name, key, RecoveredRow(*row).value) for name, key, row in writes]
 
 
 def highest_id(key: Value, value: Value) -> int:

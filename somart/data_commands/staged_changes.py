@@ -1,4 +1,4 @@
-"""The changes of a mirroring import, which arrive in several requests and commit together."""
+"""The changes of a mirror or a recovery, which arrive in several requests and commit together."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ..core.storage.hints import checkpoint
 from ..core.storage.interface import TableHandle
 from ..core.storage.rows import Key
 from ..core.txn.slots.slot import Slot
-from ..core.txn.transaction import CURRENT, fetched, prefetch, repeatable
+from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch, repeatable
 from ..core.values import Value
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ Writer = Callable[[str, Value, Value], object]
 T = TypeVar("T")
 
 OUTAGES = (CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN)
+OVERRIDE = "--defer-rules"
 _DUPLICATE = 409
 """The status of a write that `unique` rejects."""
 
@@ -49,7 +50,7 @@ class StagedChanges:
         """
         deletions = [(slot_of(name), key) for name, key in self.deletions]
         for at, (slot, key) in enumerate(deletions):
-            await _read_ahead(deletions, at, lambda row: (_table(*row), row[1]))
+            await read_ahead(deletions, at, lambda row: (_table(*row), row[1]))
             await fetched(repeatable, _remove, slot, key)
         failed = await self._write(range(len(self.writes)), slot_of, write)
         for position, error in failed.items():
@@ -77,7 +78,7 @@ class StagedChanges:
 
         failed = {}
         for at, position in enumerate(positions):
-            await _read_ahead(positions, at, row_of)
+            await read_ahead(positions, at, row_of)
             try:
                 await fetched(write, *self.writes[position])
             except SomaError as error:
@@ -91,7 +92,7 @@ STAGED: WeakKeyDictionary[App, StagedChanges] = WeakKeyDictionary()
 """The changes on each node. Those of a killed importer stay until the next import begins."""
 
 
-async def _read_ahead(
+async def read_ahead(
     items: Sequence[T], at: int, row_of: Callable[[T], tuple[TableHandle, Key] | None]
 ) -> None:
     """At the start of each page of items, let other tasks run, and read its rows together."""
@@ -100,6 +101,12 @@ async def _read_ahead(
         page = items[at : at + limits.IMPORT_ROWS]
         if CURRENT.get().may_batch:
             await fetched(lambda: prefetch(filter(None, map(row_of, page))))
+
+
+def written_since(transaction: Transaction, mark: Mark) -> dict[TableHandle, list[Key]]:
+    """Return the keys of each table that were written after a savepoint."""
+    recent, writes = transaction.journal[mark[0] :], transaction.writes.items()
+    return {table: [key for of, key, _ in recent if of is own] for table, own in writes}
 
 
 def _table(slot: Slot, key: Key) -> TableHandle:

@@ -254,6 +254,7 @@ def _leave_cluster(given: SimpleNamespace, launcher: Launcher) -> int:
     ADDRESS,
     Parameter("code", (), "CODE", "Soma code, or - for stdin. Without it, a REPL."),
     flag("write", "Commit the code's changes."),
+    flag("literal", "Print the value as Soma code that reads back exactly."),
     flag("skip_rules", "Check only the enforced rules."),
     Parameter("cell", ("--cell",), "NAME", "The cell to run in."),
     USER,
@@ -266,6 +267,8 @@ def _leave_cluster(given: SimpleNamespace, launcher: Launcher) -> int:
 def _evaluate(given: SimpleNamespace, launcher: Launcher) -> int:
     from .remote_eval import RemoteSession
 
+    if given.literal and given.json:
+        raise UsageError("pass either --literal or --json", "--literal")
     caller = stated_user(given.user, given.role, given.claims, given.anonymous)
     session = RemoteSession(
         _endpoint(given, launcher),
@@ -274,6 +277,7 @@ def _evaluate(given: SimpleNamespace, launcher: Launcher) -> int:
         given.json,
         given.skip_rules,
         caller,
+        given.literal,
     )
     if given.code is None:
         return session.interact(launcher.has_open_bracket)

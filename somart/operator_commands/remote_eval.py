@@ -31,6 +31,7 @@ class RemoteSession:
     as_json: bool
     skip_rules: bool = False
     caller: StatedUser | None = None
+    as_literal: bool = False
     variables: list[str] | None = None
 
     def run(self, code: str) -> int:
@@ -39,6 +40,7 @@ class RemoteSession:
 
         request = {"code": code, "by": operator_name(), "cell": self.cell, "write": self.write}
         request["skip_rules"] = self.skip_rules
+        request["literal"] = self.as_literal
         if self.caller is not None:
             request["by"] = {"operator": request["by"], **self.caller._asdict()}
         payload = json.dumps({**request, "json": self.as_json, "variables": self.variables})
@@ -52,11 +54,16 @@ class RemoteSession:
             print_error(printable(replies[0].text))
             return 1
         response = json.loads(replies[0].json)
+        if self.as_literal and not response.get("literal"):
+            print_error("the code has run, but the node's version of Soma prints no literals")
+            return 1
         self.variables = response["variables"]
         result = response["result"]
         if result is None and self.variables is None and not self.write:
-            result = "null"  # as `soma run` does; a REPL is silent after a `let`
-        if result is not None:
+            result = "()" if self.as_literal else "null"  # a REPL is silent after a `let`
+        if result is not None and self.as_literal:
+            print_stdout(result)  # it has no control characters, and must not be shortened
+        elif result is not None:
             # Stored strings come from users, and must not control the operator's terminal.
             lines = result.split("\n")
             print_stdout("\n".join(map(printable, lines)) if sys.stdout.isatty() else result)

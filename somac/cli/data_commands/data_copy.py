@@ -1,12 +1,15 @@
-"""Makes a private copy of stored data, on which `soma migrate` can try a program."""
+"""Makes a private copy of stored data, on which a command can try a program or migrate rows."""
 
 from __future__ import annotations
 
 import io
 import json
-from contextlib import redirect_stdout
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
+
+import trio
 
 from somart.cluster.data_preflight import DataPreflight
 from somart.core.backends.backup_file import BackupError
@@ -15,12 +18,19 @@ from somart.core.backends.sqlite.database import DATABASE
 from somart.core.backends.sqlite.encryption import load_key
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
+from somart.core.executor.app import App
+from somart.core.migrations.runner import run_pending
 from somart.core.node.options import key_file_of
 from somart.core.protocols.wire.messages import Status
+from somart.core.schema.start import check_schema_once
+from somart.core.schema.validation import suspect_stored_rows
 from somart.operator_commands.backup import back_up
 from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.cluster import query_node
+from somart.standalone.backup import standalone_backup
 from somart.standalone.restore import restore
+
+from ..base.terminal import print_stderr
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
@@ -62,6 +72,46 @@ def copy_data(
     if key is not None:
         load_key(key, create=False)  # the engine would write a missing key there
     return DataCopy(data, key)
+
+
+@contextmanager
+def migrated_copy(backup: Path, spec: ProgramSpec, work: Path, key: Path | None) -> Iterator[App]:
+    """Open a copy of a backup after all migrations. No `init`, job or timer runs on it.
+
+    Raises SomaError or OSError.
+    """
+    engine = copy_data(backup, spec, work, key).open()
+    with (spec.app_class or App)(spec, engine) as app:
+        try:
+            trio.run(_migrate, app)
+        except SomaError as error:
+            raise SomaError(f"cannot migrate a copy of '{backup}': {error.message}") from None
+        yield app
+
+
+async def _migrate(app: App) -> None:
+    cells = app.migrations.cells if app.migrations else ()
+    for cell in cells:
+        fence, _ = cell.fence(app.engine.hints())
+        for number, migration in cell.migrations.items():
+            if migration.backfills and number > fence.done:
+                print_stderr(
+                    f"warning: the backfill of migration {number} of {cell.cell.soma_name} runs on"
+                    " the copy: any ids, UUIDs and times that it draws differ from the service's"
+                )
+    await check_schema_once(app, lambda _line: None)
+    suspect_stored_rows(app, is_copy=True)
+    if cells:
+        await run_pending(app, lambda _line: None)
+
+
+def migrated_backup(backup: Path, spec: ProgramSpec, work: Path, key: Path | None) -> Path:
+    """Write a backup of the `migrated_copy` into `work`, and return its path."""
+    path = work / "migrated"
+    with migrated_copy(backup, spec, work, key) as app, path.open("wb") as file:
+        assert isinstance(app.engine, StandaloneEngine)
+        file.writelines(trio.run(standalone_backup, spec, app.engine, ""))
+    return path
 
 
 def members_of(source: Path | NodeEndpoint | DatabaseUrl) -> int:

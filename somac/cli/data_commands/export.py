@@ -36,7 +36,7 @@ from ...data.sql.snapshot import is_postgres, is_sqlite
 from ...data.table_cells import sql_cell, text_cell
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
-from .data_copy import copy_data
+from .data_copy import copy_data, migrated_backup
 
 if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
@@ -96,7 +96,7 @@ def export_data(
                         return code
             write = partial(_write, output, form, options, Path(work, "export"), counts)
             if code := with_deep_stack(
-                lambda: _convert(backup, Path(work), write, key, program, counts)
+                lambda: _convert(backup, Path(work), write, key, program, counts, backup is source)
             ):
                 return code
     except (BackupError, SomaError, OSError) as error:
@@ -230,8 +230,12 @@ def _convert(
     key: Path | None,
     program: str | None,
     counts: Counter[str],
+    may_be_older: bool,
 ) -> int:
-    """Pass the rows of a backup to `write`, and put the number of each table's into `counts`."""
+    """Pass the rows of a backup to `write`, and put the number of each table's into `counts`.
+
+    A backup that `may_be_older` than the program is migrated first.
+    """
 
     def batches() -> Iterator[Batch]:
         counts.clear()
@@ -244,11 +248,15 @@ def _convert(
         summary = verify(backup)
         decoder = BackupRows(BackupLines(file), key)
         copy = None
-        if unfinished := decoder.unfinished:
-            if program is None:
+        is_needed = may_be_older or decoder.unfinished
+        spec = compiled_program(program) if program and is_needed else None
+        if spec and may_be_older and (decoder.unfinished or not decoder.ran_last(spec)):
+            file = stack.enter_context(migrated_backup(backup, spec, work, key).open("rb"))
+            decoder = BackupRows(BackupLines(file), key)
+        elif unfinished := decoder.unfinished:
+            if spec is None:
                 remedy = "pass --program FILE.cell to convert its rows"
                 raise SomaError(f"{unfinished} has not finished: {remedy}")
-            spec = compiled_program(program)
             if not decoder.ran_last(spec):
                 raise SomaError(f"'{program}' is not the version that last started on this data")
             engine = copy_data(backup, spec, work, key).open()

@@ -52,6 +52,9 @@ def run_import(
     if not (options.source or options.last_id):
         print_error("name the SOURCE: a file, an export or a PostgreSQL URL")
         return MISUSE
+    if options.where or options.tenant:
+        print_error("--where and --tenant need a file from `soma backup` as the SOURCE")
+        return MISUSE
     options = replace(options, record=_record_file(endpoint, program))
     return with_deep_stack(partial(_run, endpoint, options, program, key_file))
 
@@ -72,9 +75,11 @@ def _progress(importer: Importer, bulk: BulkLoad) -> str:
 def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: Path | None) -> int:
     importer, verb = None, "would import" if program else "imported"
     try:
-        with _transport(node, program, key) as call:
-            bulk = BulkLoad(call, _report)
-            importer = Importer(options, partial(_send, call), _report, None if program else bulk)
+        with transport(node, program, key) as call:
+            bulk = BulkLoad(call, report)
+            importer = Importer(
+                options, partial(send_request, call), report, None if program else bulk
+            )
             counts = importer.counts
             with progress(partial(_progress, importer, bulk)):
                 importer.run()
@@ -109,7 +114,7 @@ def _report_differences(comparisons: Sequence[Comparison], existing: str) -> boo
     surplus = [table for table in comparisons if table.surplus]
     if allows_surplus:
         for table in surplus:
-            _report(f"warning: {table.line}")
+            report(f"warning: {table.line}")
     differing = [x for x in comparisons if x.missing or (x.surplus and not allows_surplus)]
     if differing:
         print_error(f"{len(differing)} of {len(comparisons)} tables differ from the source")
@@ -126,13 +131,14 @@ def project_of(node: NodeEndpoint) -> Path | None:
     return Path(node.address) if Path(node.address, "soma.toml").is_file() else None
 
 
-def _transport(
+def transport(
     node: NodeEndpoint, program: str | None, key: Path | None
 ) -> AbstractContextManager[Transport]:
+    """Reach a node or a project's data, or a copy of it if the `program` is given."""
     project = project_of(node)
     opens_data = bool(program or project)
     if opens_data and not node.database and (database := database_of(None)):
-        _report(
+        report(
             f"warning: using {database} because {VARIABLE} is set. Unset it if '{node.address}' "
             "has its own data, or pass --database to confirm"
         )
@@ -165,7 +171,7 @@ def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Tra
         yield lambda command: _status(run(command, lambda _line: None))
 
 
-def _report(line: str) -> None:
+def report(line: str) -> None:
     print_stderr(_shown(line))
 
 
@@ -174,7 +180,7 @@ def _shown(message: str) -> str:
     return printable(_CSV_OPTION.sub(r"--\1\3 \2\4", message))
 
 
-def _send(call: Transport, request: ImportRequest) -> ImportResponse:
+def send_request(call: Transport, request: ImportRequest) -> ImportResponse:
     request.by = operator_name()
     response = call(Command(IMPORT, "", msgspec.json.encode(request).decode()))
     return msgspec.json.decode(response.json, type=ImportResponse)

@@ -34,6 +34,7 @@ from somart.core.values.slot_keys import unescaped
 from somart.core.values.tuple_keys import decode_key
 from somart.data_commands.imported_files import references_in, with_ids
 
+from ..export_record import record_text
 from .backup_lines import BackupLines, Line
 from .declarations import (
     HISTORY_COLUMNS,
@@ -174,6 +175,19 @@ class BackupRows:
                 names = (one.cell_name for one in self._schema.tables.values() if one.cell == cell)
                 return f"migration {last} of {next(names, cell)}"
         return ""
+
+    @property
+    def record(self) -> str:
+        """The export's record of the migrations that its rows have had."""
+        return record_text({cell: self._last_migration(cell) for cell in self._schema.cells})
+
+    def _last_migration(self, cell: str) -> int:
+        """Rows are converted as they are read, but an unfinished backfill has missed some."""
+        (fence,) = self._own.get((f"{cell}.{MIGRATIONS}", FENCE)) or [None]
+        for number, steps in sorted(self._schema.steps.get(cell, {}).items()):
+            if fence and number > fence["done"] and any(x.startswith("backfill ") for x in steps):
+                return number - 1
+        return self._schema.migrations.get(cell, 0)
 
     def ran_last(self, spec: ProgramSpec) -> bool:
         """Return whether a program has the schema of the last one that started on the data."""

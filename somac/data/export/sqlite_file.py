@@ -51,6 +51,7 @@ def write_sqlite(path: Path, tables: Tables, warn: Callable[[str], None]) -> Non
 
 def _fill(connection: apsw.Connection, tables: Tables) -> list[Constraint]:
     """Create and fill the tables, and return some violated constraints if there are any."""
+    record = "" if tables.is_plain else f" /* {tables.record} */"
     for table in tables:
         parts = table.definitions(
             lambda column: _sql_type(column, tables.is_plain) + _default(column)
@@ -58,7 +59,7 @@ def _fill(connection: apsw.Connection, tables: Tables) -> list[Constraint]:
         parts += [
             constraint.clause for constraint in table.constraints if constraint.kind != UNIQUE
         ]
-        connection.execute(f"{_start_of(table.name, tables)} {', '.join(parts)})")
+        connection.execute(f"{_start_of(table.name, tables)}{record} {', '.join(parts)})")
     for table, cells in tables.rows():
         insert = f"INSERT INTO {quoted(table.name)} VALUES ({', '.join('?' * len(cells))})"
         columns = (

@@ -108,6 +108,7 @@ class Tables:
         to_cell: Callable[[Value], Any] | None,
     ) -> None:
         self.is_plain = to_cell is None
+        self.record = backup.record
         self.omissions: list[str] = []
         self._batches, self._program = batches, re.sub(r"\W", "_", backup.program)
         layouts = {table.name: Layout(table, backup.codecs, to_cell) for table in backup.tables}

@@ -12,6 +12,7 @@ from somart.core.std.csv.csv_writer import escape_formula, escape_text
 from somart.core.values import Value, text
 from somart.core.values.json_codec import json_bytes, to_json
 
+from ..export_record import CSV_RECORD
 from ..sql.catalog import quoted
 from ..table_cells import EXACT, text_cell
 from .backup_rows import BackupRows, Batch
@@ -24,9 +25,10 @@ _NEEDS_QUOTES = re.compile(r'[",;|\t\r\n]|\A\s|\s\Z|\A(?:\\\.)?\Z')
 
 
 def write_json_lines(path: Path, backup: BackupRows, batches: Iterable[Batch]) -> None:
-    """Write one object per row."""
+    """Write the export's record, and one object per row."""
     row_types = {table.name: table.row or ANY for table in backup.tables}
     with path.open("wb") as file:
+        file.write(f"{backup.record}\n".encode())
         for batch in batches:
             exact = exact_json(backup.codecs, row_types[batch.table], batch)
             columns = {"table": [batch.table] * batch.size, **batch.columns}
@@ -44,6 +46,8 @@ def write_json_lines(path: Path, backup: BackupRows, batches: Iterable[Batch]) -
 def write_csv(path: Path, tables: Tables) -> None:
     """Write a directory with a file for each table."""
     path.mkdir(mode=0o700)
+    if not tables.is_plain:
+        (path / CSV_RECORD).write_text(f"{tables.record}\n", "utf-8")
 
     def append(table: Table, lines: str) -> None:
         with (path / f"{table.name}.csv").open("ab") as file:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -119,6 +120,15 @@ class BackupReader:
 
     def _corruption_error(self) -> BackupError:
         return BackupError(f"'{self._name}' is damaged: checksum mismatch")
+
+
+def is_backup(source: str) -> bool:
+    """Return whether a name is that of a readable file that begins as a backup does."""
+    start = b'{"soma_backup"'
+    if not (os.path.isfile(source) and os.access(source, os.R_OK)):  # a pipe can be read only once
+        return False
+    with open(source, "rb") as file:
+        return file.read(len(start)) == start
 
 
 def verify(file: Path, meter: Meter = iter) -> RestoreSummary:

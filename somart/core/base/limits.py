@@ -856,6 +856,10 @@ BULK_STORED_ROWS_RATIO = 20
 BULK_IDLE_SECONDS = 30
 """How long PostgreSQL keeps the transaction of a bulk load whose importer has disappeared."""
 
+RECOVERY_ROWS = 5_000
+RECOVERY_CHARS = 4 * 1024 * 1024
+"""The size of one transaction of a recovery. With states and versions, it still fits under Raft."""
+
 IMPORT_BATCH_BYTES = 512 * 1024
 IMPORT_RECORD_CHARS = 16 * 1024 * 1024
 """The size of one request of `soma import`, and the longest CSV record that it reads."""

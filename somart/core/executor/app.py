@@ -131,6 +131,9 @@ class App:
     Raises SomaError if the data directory cannot be used.
     """
 
+    serves_backups = False
+    """Whether `soma backup` reads from this node, and not from a database."""
+
     def __init__(self, spec: ProgramSpec, engine: AnyStore | None = None) -> None:
         self.spec = spec
         backend: AnyStore = StandaloneEngine() if engine is None else engine
@@ -151,8 +154,6 @@ class App:
         """The `Doubles` of an app under test."""
         self.bulk_import: Any = None
         """The `BulkImport`, once `soma import` has needed it."""
-        self.serves_backups = False
-        """Whether `soma backup` reads from this node, and not from a database."""
         self.links: Any = None
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)

@@ -162,15 +162,15 @@ def test_missing_data_is_restored_from_a_backup(cluster: MakeCluster, tmp_path: 
     assert run_documented(f"soma backup {one.bus} -o {backup}").code == 0
     assert one.request("POST", "/drop/lost").status == 200
     assert one.request("POST", "/put/after/1").status == 200
-    restore, serve, look, put_back = commands("put-back")
     beside = nodes.add(name="monday")
-    done = run_documented(restore, monday_json=str(backup), monday=str(beside.data))
-    assert done.code == 0, done.err
-    assert options(serve, "-p", "--data") == []
+    run_soma("restore", backup, "--data", beside.data).check()
     beside.start()
     beside.wait_ready()
-    assert run_documented(look, localhost_8110=beside.bus).out == "7\n"
-    assert run_documented(put_back, localhost_8080=one.bus).code == 0
+    assert beside.get("/look/lost")["result"] == 7
+    (put_back,) = commands("put-back")
+    program = nodes.package.parent / "nodes.cell"
+    files = {"monday_json": str(backup), "app_cell": str(program)}
+    run_documented(put_back, localhost_8080=one.bus, **files).check()
     assert one.get("/look/lost")["result"] == 7
     assert set(one.get("/all")) == {"lost", "after"}
     assert beside.observe_change().keys() == {"monday"}

@@ -121,7 +121,7 @@ class Service:
         code, text = self.snapshot("export", "all.jsonl", *words)
         assert code == 0, text
         tables = {}
-        for row in map(json.loads, (self.folder / "all.jsonl").read_text().splitlines()):
+        for row in map(json.loads, (self.folder / "all.jsonl").read_text().splitlines()[1:]):
             key, value = row.get("key", row.get("id")), row.get("value", row.get("state"))
             tables.setdefault(row["table"], {})[key] = value
         (self.folder / "all.jsonl").unlink()

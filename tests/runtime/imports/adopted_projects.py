@@ -38,6 +38,7 @@ def exported(folder):
     """Start a project on its data, and return the exported values of each slot."""
     service, slots = Service((folder / "main.cell").read_text(), data=folder / ".soma_data"), {}
     with service.app, service.export(folder / "all.jsonl", "jsonl").open() as lines:
+        next(lines)  # the record of migrations
         for row in map(json.loads, lines):
             slots.setdefault(row["table"].removeprefix("Main."), []).append(row["value"])
     return slots

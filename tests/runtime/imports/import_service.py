@@ -5,7 +5,7 @@ from functools import partial
 import trio
 
 from somac.cli.data_commands.export import export_data
-from somac.cli.data_commands.import_data import _send
+from somac.cli.data_commands.import_data import send_request
 from somac.data.import_options import ImportOptions
 from somac.data.importer import Importer
 from somart import App
@@ -29,7 +29,7 @@ class Service:
 
     def load(self, source="", **options):
         """Import, and return the numbers of stored, unchanged and rejected rows."""
-        send = partial(_send, self.command)
+        send = partial(send_request, self.command)
         importer = Importer(ImportOptions(str(source), **options), send, self.lines.append)
         importer.run()
         self.comparisons = importer.comparisons

@@ -78,6 +78,14 @@ def test_deleted_files_come_back_from_every_format(backend, request, tmp_path, c
             assert soma_exit_code("import", address, output, *database) == 0
             assert "imported 4 rows (2 already stored, 0 rejected)" in capsys.readouterr().out
             assert contents(api) == contents(api, "/page") == CONTENTS
+        backup = tmp_path / "monday.json"
+        assert soma_exit_code("backup", *(database or [address]), "-o", backup) == 0
+        api.delete("/1")
+        for slot in ("scans", "contracts"):
+            options = "--into", slot, "--program", tmp_path / "app.cell", *database
+            assert soma_exit_code("import", address, backup, *options) == 0
+            assert "recovered 1 row (2 already stored" in capsys.readouterr().out
+        assert contents(api) == contents(api, "/page") == CONTENTS
 
 
 def test_a_missing_or_damaged_file_stores_no_row(tmp_path, capsys):

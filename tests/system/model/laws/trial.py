@@ -204,6 +204,7 @@ def _openapi_lines(text):
 def _stored_rows(export):
     """Return the rows of an export in a fixed order, without times, node names and drawn ids."""
     with export.open(encoding="utf-8") as lines:
+        next(lines)  # the record of migrations
         rows = [json.loads(line, parse_float=lambda digits: (digits,)) for line in lines]
     for row in rows:
         for column in _UNSTABLE_COLUMNS:

@@ -1,0 +1,120 @@
+"""`soma import` of a backup: migrates a copy, and brings some of its rows back."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import trio
+
+from somart.core.errors import SomaError
+from somart.core.node.options import key_file_of
+from somart.data_commands.imported_files import references_in
+from somart.data_commands.recovered_rows import Outcome
+from somart.operator_commands.backup import reason_of
+from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
+
+from ...data.export.backup_lines import BackupLines
+from ...data.export.backup_rows import BackupRows, Batch
+from ...data.export.file_directory import exported_files
+from ...data.import_options import ImportOptions
+from ...data.recovery.copied_tables import CopiedTable
+from ...data.recovery.recovery import Recovery
+from ...data.recovery.selection import select_rows
+from ..base.process_setup import with_deep_stack
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
+from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
+from .data_copy import migrated_copy
+from .import_data import report, send_request, transport
+
+
+def recover_rows(
+    node: NodeEndpoint, options: ImportOptions, program: str, is_dry_run: bool, key: Path | None
+) -> int:
+    """Recover rows into a node that runs `program`. Return 1 unless all are accepted."""
+    if misuse := _misuse(options):
+        print_error(misuse)
+        return MISUSE
+    try:
+        return with_deep_stack(partial(_recover, node, options, program, is_dry_run, key))
+    except (SomaError, OSError) as error:
+        print_error(reason_of(error))
+        return 1
+
+
+def _print_counts(counts: Mapping[str, Counter[Outcome]], existing: str, is_dry_run: bool) -> int:
+    """Print the outcomes, and return the exit code."""
+    verb = "would recover" if is_dry_run else "recovered"
+    if len(counts) > 1:
+        for table, outcomes in counts.items():
+            print_stdout(f"{table}: {_summary(outcomes)}")
+    total = sum(counts.values(), Counter[Outcome]())
+    print_stdout(f"{verb} {_summary(total)}")
+    if total["kept"] and existing != "replace":
+        print_stderr("pass --existing replace to overwrite the newer rows")
+    return 1 if total["rejected"] else 0
+
+
+def _misuse(options: ImportOptions) -> str:
+    """Return why the options do not fit a backup, or ""."""
+    if options.query or options.fields or options.state or options.last_id:
+        return "a backup takes no --query, --field, --state or --last-id: filter it with --where"
+    if options.existing not in ("", "keep", "replace") or options.discards_rehearsal:
+        return "for a backup, --existing is keep or replace"
+    if sum(map(bool, (options.key, options.where, options.tenant))) > 1:
+        return "pass only one of --key, --where and --tenant"
+    if not (options.into or options.tenant):
+        return (
+            "name the rows to recover: --into SLOT with --key or --where, or --tenant KEY."
+            " For all data, use `soma restore`"
+        )
+    return ""
+
+
+def _recover(
+    node: NodeEndpoint, options: ImportOptions, program: str, is_dry_run: bool, key: Path | None
+) -> int:
+    if (unit := read_runnable(program)) is None:
+        raise SomaError(f"'{program}' does not compile")
+    spec, backup = compile_in_memory(unit), Path(options.source)
+    with TemporaryDirectory(prefix="soma-import-") as work:
+        with progress("migrating a copy"), migrated_copy(backup, spec, Path(work), key) as app:
+            tables = trio.run(select_rows, app, unit.program, options, _warn)
+        files = Path(work, "files")
+        _extract_files(backup, key, tables, files)
+        with transport(node, program if is_dry_run else None, key) as call, progress("recovering"):
+            recovery = Recovery(spec, options, files, partial(send_request, call), report)
+            try:
+                recovery.run(tables)
+            except SomaError:
+                if recovery.counts and not is_dry_run:
+                    report("some rows are stored: run the same command again to resume")
+                raise
+    return _print_counts(recovery.counts, options.existing, is_dry_run)
+
+
+def _extract_files(
+    backup: Path, key: Path | None, tables: Sequence[CopiedTable], directory: Path
+) -> None:
+    """Write the streamed files of the selected rows. Migrations leave their content as it is."""
+    files = references_in([row.value for table in tables for _, row in table.selected.values()])
+    if files:
+        with backup.open("rb") as lines:
+            rows = BackupRows(BackupLines(lines), key_file_of(key))
+            with exported_files(directory, rows, [Batch("", {}, [], [], files)], _warn):
+                return
+
+
+def _warn(warning: str) -> None:
+    report(f"warning: {warning}")
+
+
+def _summary(counts: Counter[Outcome]) -> str:
+    noun = "row" if counts["stored"] == 1 else "rows"
+    return (
+        f"{counts['stored']:,} {noun} ({counts['unchanged']:,} already stored,"
+        f" {counts['kept']:,} newer kept, {counts['rejected']:,} rejected)"
+    )

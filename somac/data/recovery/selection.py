@@ -1,0 +1,100 @@
+"""Selects the rows of a backup that `--into`, `--key`, `--where` and `--tenant` name."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from somart.core.errors import SomaError
+from somart.core.storage.interface import KeyRange, TableHandle
+from somart.core.txn.slots.slot import Slot
+from somart.core.values import Value, text
+from somart.core.values.string_format import excerpt
+from somart.data_commands.evaluation import compiled_function
+from somart.data_commands.row_import import Target
+
+from ...frontend.program import Program
+from ..import_mapping import find_target
+from ..import_options import ImportOptions
+from .copied_tables import CopiedTable, RowTest, copied_tables
+from .tenant_rows import TenantRows, declared_tenants
+
+if TYPE_CHECKING:
+    from somart.core.executor.app import App
+
+
+def key_text(key: Value) -> str:
+    """Return a key as `--key` takes it: `7`, `ann` or, for a tuple, `7,ann`."""
+    return ",".join(map(text, key)) if type(key) is list else text(key)
+
+
+async def select_rows(
+    app: App, program: Program, options: ImportOptions, warn: Callable[[str], None]
+) -> list[CopiedTable]:
+    """Return the tables of a copy that have selected rows, parents first. Raises SomaError."""
+    tables = copied_tables(app)
+    root = _named_table(program, tables, options.into)
+    await root.select(app, await _row_test(app, root, options))
+    linked = {root}
+    if options.tenant and root.selected:
+        tenant = TenantRows(program, tables, root)
+        await tenant.select(app)
+        linked = tenant.linked()
+        if tenant.assumed:
+            warn(f"taken for the tenant, without a foreign key: {', '.join(tenant.assumed)}")
+        covered = {name for table in linked for name in (table.name, *table.machines)}
+        filled = (table.name for table in tables if _has_rows(app, table.target.table))
+        if others := [name for name in filled if name not in covered]:
+            warn(f"left out, because nothing links them to {root.name}: {', '.join(others)}")
+    for table in tables:
+        if table in linked and isinstance(table.target, Slot) and _has_rows(app, table.target.log):
+            remedy = "export the backup with --program, and import them"
+            warn(f"the appended records of {table.name} have no keys, and are left out: {remedy}")
+        if table.unfinished_runs:
+            warn(f"{table.name}: {table.unfinished_runs:,} unfinished runs are not recovered")
+    if not root.selected:
+        raise SomaError(f"the backup has no such row in {root.name}")
+    return [table for table in tables if table.selected]
+
+
+def _has_rows(app: App, table: TableHandle) -> bool:
+    return bool(app.hints().keys(table, KeyRange(limit=1)))
+
+
+def _named_table(program: Program, tables: Sequence[CopiedTable], name: str) -> CopiedTable:
+    by_name = {table.name: table for table in tables}
+    if not name:
+        if tenants := declared_tenants(program, tables):
+            return tenants
+        raise SomaError("the program declares no `tenant`: name the slot of tenants with --into")
+    if target := find_target([*map(Target, by_name)], name):
+        return by_name[target.name]
+    names = ", ".join(sorted(by_name))
+    raise SomaError(f"the program has no slot '{name}': pass --into with one of {names}")
+
+
+async def _row_test(app: App, table: CopiedTable, options: ImportOptions) -> RowTest:
+    wanted = options.tenant or options.key
+
+    async def has_key(key: str, _value: Value) -> bool:
+        return not wanted or key_text(table.visible_key(key)) == wanted
+
+    if not options.where:
+        return has_key
+    try:
+        condition = await compiled_function(app, table.cell, options.where, ["key", "row"])
+    except SomaError as error:
+        raise SomaError(f"--where: {error}") from None
+
+    async def matches(key: str, value: Value) -> bool:
+        visible = table.visible_key(key)
+        try:
+            result = await condition(visible, value)
+            if type(result) is not bool:
+                raise SomaError(f"expected true or false, got {excerpt(result)}")
+        except SomaError as error:
+            hint = "it is a condition on `key` and `row`, such as 'row.org == 7'"
+            raise SomaError(f"--where fails for {excerpt(visible)}: {error}; {hint}") from None
+        return result
+
+    return matches

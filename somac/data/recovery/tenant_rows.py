@@ -1,0 +1,119 @@
+"""Finds the rows of a tenant, by the program's `tenant` declaration or by its foreign keys."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from somart.core.values import Value, text
+
+from ...frontend.declarations.foreign_keys import KEY
+from ...frontend.declarations.tenant_roles import tenant_declarations
+from ...frontend.declarations.tenant_slots import tenant_path
+from ...frontend.program import Program, slots_of
+from .copied_tables import CopiedTable, Reference, RowTest, reached_from
+
+if TYPE_CHECKING:
+    from somart.core.executor.app import App
+
+_Link = tuple[list[str], CopiedTable, str]
+"""The path of a value that names a row of a table, by its key or by a field."""
+
+
+def declared_tenants(program: Program, tables: Sequence[CopiedTable]) -> CopiedTable | None:
+    """Return the slot whose keys the program declares to be its tenants."""
+    names = [f".{cell.name}.{tenant.slot}" for cell, tenant in tenant_declarations(program)]
+    return next((table for table in tables if f".{table.name}".endswith(tuple(names))), None)
+
+
+class TenantRows:
+    """How the rows of `tables` belong to those of `root`.
+
+    `assumed` lists the fields that are taken for the tenant only because of their names.
+    """
+
+    def __init__(self, program: Program, tables: Sequence[CopiedTable], root: CopiedTable) -> None:
+        self._root = root
+        self._tables = [table for table in tables if table is not root]
+        self._links = {table: [*map(_link, _owners(table))] for table in self._tables}
+        self.assumed: list[str] = []
+        if root is declared_tenants(program, tables):
+            self._apply_declarations(program)
+        else:
+            self._match_field_names()
+
+    def _apply_declarations(self, program: Program) -> None:
+        for cell in program.all_cells:
+            marked = (slot for slot in slots_of(cell).values() if slot.tenant)
+            for slot in marked:
+                path = tenant_path(slot)
+                for table in self._tables:
+                    if f".{table.name}".endswith(f".{cell.name}.{slot.name}"):
+                        self._links[table] = [(path.split("."), self._root, KEY)] if path else []
+
+    def _match_field_names(self) -> None:
+        """If `notes.org` refers to the tenants, so does `invitations.org` without a foreign key."""
+        usual = {
+            path[0]: target
+            for links in self._links.values()
+            for path, parent, target in links
+            if parent is self._root and len(path) == 1 and path != ["id"]
+        }
+        shared = reached_from(self._root)  # such as the account that owns an organisation
+        for table in self._tables:
+            if table in shared or any(key.parent is self._root for key in table.references):
+                continue
+            referring = {key.rule.referring_path[0] for key in table.references}
+            for name in table.fields:
+                if name in usual and name not in referring:
+                    self._links[table].append(([name], self._root, usual[name]))
+                    self.assumed.append(f"{table.name}.{name}")
+
+    def linked(self) -> set[CopiedTable]:
+        """Return the tables that can have rows of a tenant."""
+        linked = {self._root}
+        while added := {*self._children(linked)} - linked:
+            linked |= added
+        return linked
+
+    def _children(self, parents: set[CopiedTable]) -> list[CopiedTable]:
+        return [x for x in self._tables if any(link[1] in parents for link in self._links[x])]
+
+    async def select(self, app: App) -> None:
+        """Select the rows that belong to the selected ones of the root."""
+        pending = set(self._children({self._root}))
+        while pending:
+            table = min(pending, key=self._tables.index)  # parents first, so most are read once
+            pending.remove(table)
+            if await table.select(app, self._test(table)):
+                pending.update(self._children({table}))
+
+    def _test(self, table: CopiedTable) -> RowTest:
+        links = [(path, x, _names(x, target)) for path, x, target in self._links[table]]
+
+        async def belongs(key: str, value: Value) -> bool:
+            matches = [
+                (parent, text(name) in names)
+                for path, parent, names in links
+                if (name := table.value_at(path, key, value)) is not None
+            ]
+            # A row that names another tenant stays there, whatever else it refers to.
+            direct = [is_match for parent, is_match in matches if parent is self._root]
+            return any(direct or (is_match for _, is_match in matches))
+
+        return belongs
+
+
+def _owners(table: CopiedTable) -> list[Reference]:
+    """A row that outlives its parent through `set_null` does not belong to it."""
+    return [reference for reference in table.references if not reference.rule.sets_null]
+
+
+def _link(reference: Reference) -> _Link:
+    return reference.rule.referring_path, reference.parent, reference.rule.target_field or KEY
+
+
+def _names(table: CopiedTable, target: str) -> set[str]:
+    """Return the keys of the selected rows, or their values of a field."""
+    rows = table.selected.items()
+    return {text(table.value_at(target.split("."), key, row.value)) for key, (_, row) in rows}
