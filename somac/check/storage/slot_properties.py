@@ -59,7 +59,12 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
         ("consistent",),
         promise="a key is written once",
     ),
-    PropertyInfo("versioned", MUTABILITY, ("immutable",), promise="earlier values are kept"),
+    PropertyInfo(
+        "versioned",
+        MUTABILITY,
+        ("immutable",),
+        promise="earlier values are kept, optionally for a time: versioned(90d)",
+    ),
     PropertyInfo("ttl", parameterised=True, promise="entries expire after a time"),
     PropertyInfo(
         "retain",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
@@ -17,13 +18,13 @@ from tests.backends.raft.service_cluster import World
 CONFIG = ServiceConfig(entry_bytes=10_000, resend_step_bytes=1_000, command_bytes=50_000)
 
 
-def propose(world: World, name: str, size: int) -> list[Any]:
+def propose(world: World, name: str, size: int, table: str = "t") -> list[Any]:
     """Propose a row of the given size, and return the container for its result."""
     answers: list[Any] = []
     node = world.nodes[name]
 
     def make(given: TransactionId, oldest: int) -> Proposal:
-        return Proposal(given, oldest, 0, (), (), (), (("t", "k", ("x" * size, "string", 0, 0)),))
+        return Proposal(given, oldest, 0, (), (), (), ((table, "k", ("x" * size, "string", 0, 0)),))
 
     node.service.propose(make, answers.append, world.now)
     node.drive()
@@ -58,6 +59,15 @@ def test_an_oversized_entry_is_not_proposed() -> None:
     assert not world.nodes["a"].service.pending
     answers = propose(world, "a", 5)
     world.until(lambda: bool(answers))
+
+
+def test_history_has_a_larger_limit() -> None:
+    world = World(("a",), 1, replace(CONFIG, command_bytes_with_history=70_000))
+    world.until(lambda: world.leader() is not None)
+    propose(world, "a", 60_000, "t#changes")
+    with pytest.raises(ProposalTooLarge) as caught:
+        propose(world, "a", 70_000, "t#changes")
+    assert caught.value.most == 70_000
 
 
 def test_heartbeats_wait_for_the_disk_only_for_a_new_term() -> None:

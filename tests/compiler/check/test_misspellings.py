@@ -64,6 +64,7 @@ def test_a_typo_that_would_lose_data(word):
         ("ttl(30)", []),
         ('ttl("30d")', ["E106"]),
         ("ttl", ["E106"]),
+        ("versioned(90d)", []),
         ("capacity(5)", []),
         ("capacity(many)", ["E106"]),
         ("capacity(5), evict", []),

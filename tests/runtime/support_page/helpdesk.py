@@ -8,6 +8,7 @@ from tests.support.commands import soma_output
 from tests.support.nodes import ServedNode
 
 SOURCE = Path(__file__).with_suffix(".cell").read_text()
+NOTES = Path(__file__).with_name("notes.cell").read_text()
 ROLES = {"olga": "operator", "rita": "operator_readonly", "vic": "viewer"}
 
 

@@ -9,7 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.runtime.support_page.helpdesk import Helpdesk
+from tests.runtime.support_page.helpdesk import NOTES, Helpdesk
 from tests.support.browser import needs_browser
 
 pytestmark = [pytest.mark.slow, needs_browser]
@@ -90,9 +90,41 @@ def test_an_operator_follows_foreign_keys_and_deletes_a_row(page, desk):
     page.get_by_role("link", name="Open row 7", exact=True).click()
     press(page, "Delete")
     page.get_by_role("dialog").get_by_text("Deletes 2 rows of Desk.grants").wait_for()
-    press(page, "Delete permanently")
+    press(page, "Delete row")
     page.get_by_text("olga deleted the row").wait_for()
     assert desk.keys_of("grants") == []
+
+
+def test_an_operator_adds_a_note_and_restores_it_after_its_deletion(page, tmp_path):
+    with Helpdesk(tmp_path, NOTES).running() as desk:
+        desk.url = f"http://{desk.node.address}"
+        desk.node.call("create", title="Shopping")
+        sign_in(page, desk, "olga", "#slot=Desk.notes")
+        press(page, "Add row")
+        page.get_by_text("text, at most 20 characters").wait_for()
+        page.get_by_label("org", exact=True).fill("1")
+        page.get_by_label("due", exact=True).fill("2030-01-15T12:00:00Z")
+        press(page, "Add")
+        page.get_by_text("a value is required").wait_for()
+        page.get_by_label("title").fill("<b id=forged>Plan")
+        press(page, "Add")
+        page.get_by_text("Added.").wait_for()
+        before = desk.node.get("/notes/2")
+        desk.node.call("remind", id=2)
+
+        press(page, "Delete")
+        page.get_by_role("dialog").get_by_text("reminder 2 is at step waiting").wait_for()
+        press(page, "Delete row")
+        page.get_by_text("This row has been deleted.").wait_for()
+        page.get_by_role("main").get_by_role("link", name="Desk.notes").click()
+        page.get_by_role("link", name="Deleted rows").click()
+        expect(page.get_by_role("row").filter(has_text="olga")).to_contain_text("Jan 2030")
+        page.get_by_role("link", name="Open row 2").click()
+        press(page, "Restore row")
+        press(page, "Restore")
+        page.get_by_text("Restored.").wait_for()
+        assert desk.node.get("/notes/2") == before
+        check_page(page)
 
 
 def test_a_read_only_operator_gets_no_buttons(page, desk):

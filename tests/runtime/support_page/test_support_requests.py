@@ -137,6 +137,24 @@ def test_malformed_requests_are_client_errors(desk):
     assert desk.send("show", "grants", key="[7]")[0] == 422
 
 
+def undo_a_deletion(desk):
+    before = desk.node.get("/users/9")
+    target = {"key": "9", "version": desk.show("users", "9")["version"]}
+    desk.read("delete", "users", confirmed=[["Desk.users", "deleted", 1]], **target)
+    assert desk.keys_of("users", deleted=True, search="olga user9@") == ["9"]
+    target = {"key": "9", "change": desk.show("users", "9")["history"][0]["id"], "confirmed": True}
+    assert desk.send("restore", "users", user="rita", **target)[0] == 403
+    fields = {"email": "user9@example.com", "name": "Other", "org": "1", "balance": "0"}
+    assert desk.send("add", "users", key="8", fields=fields)[0] == 409
+    assert desk.send("add", "users", key="99", fields=fields | {"seats": "0"})[0] == 409
+    desk.read("add", "users", key="99", fields=fields)
+    assert "already in use" in desk.send("restore", "users", **target)[1]["fields"]["email"]
+    assert desk.save("users", "99", email="other@example.com")[0] == 200
+    assert "scrypt" not in str(desk.read("restore", "users", **target))
+    assert desk.node.get("/users/9") == before
+    assert desk.keys_of("users", deleted=True) == []
+
+
 def correct_and_delete_rows(desk):
     desk.seed()
     assert desk.keys_of("users", search="user7@") == ["7"]
@@ -153,6 +171,7 @@ def correct_and_delete_rows(desk):
     ]
     assert desk.save("grants", '[7, "a b"]', _value="Pro")[0] == 200
     assert desk.save("notes", "a", text="final")[0] == 200
+    undo_a_deletion(desk)
 
     assert desk.send("delete", "orgs", key="1", version=desk.show("orgs", "1")["version"])[0] == 409
     target = {"key": "7", "version": desk.show("users", "7")["version"]}

@@ -7,14 +7,15 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import Iterable
 from functools import cache
 from hashlib import sha256
 from html import escape
 from pathlib import Path
 
+from ...base.units import format_duration
 from ...executor.node_events import build_of
 from ...http.messages.message import HTML_TYPE, Response
+from ...model.slot_properties import retention_of
 from ...model.step_labels import labelled
 from ...model.workflow_spec import is_generated
 from ...txn.cell import Cell
@@ -111,7 +112,9 @@ def _cell(spec: ProgramSpec, cell: type[Cell], served: bool) -> str:
     )
 
 
-def _property(name: str, args: Iterable[object]) -> str:
+def _property(name: str, args: tuple[object, ...]) -> str:
+    if name == "versioned" and (retention := retention_of(args)):
+        return f"{name}({format_duration(retention)})"
     given = ", ".join(str(arg) for arg in args)
     return f"{name}({given})" if given else name
 

@@ -20,12 +20,15 @@ from ..support.row_editor import (
     Effects,
     Rejection,
     RowEditor,
+    add_obstacle,
     row_version,
+    unused_key,
     write_obstacle,
 )
 from ..support.row_form import RowForm
 from ..support.row_history import row_history
-from ..support.row_search import Match, Search, search_rows
+from ..support.row_search import DELETED_AT, DELETED_BY, Match, Search, search_rows
+from ..support.type_labels import type_label
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -34,6 +37,8 @@ Json = dict[str, Any]
 
 _COLUMNS, _CELL_CHARS, _BULK_WRITES = 40, 200, 5
 """How much a page shows: of a list's columns and of each cell, and of a slot's bulk writes."""
+_RUNS = 20
+"""How many waiting runs the confirmation of a deletion names."""
 _READ_ONLY = "your role is read-only: changes require the role operator"
 
 
@@ -64,7 +69,22 @@ class _Delete(_RowRequest, tag="delete"):
     confirmed: Effects | None = None
 
 
-_DECODER = msgspec.json.Decoder(_ListSlots | _ListRows | _Show | _Save | _Delete)
+class _NewForm(msgspec.Struct, tag_field="do", tag="new"):
+    slot: str
+
+
+class _Add(_RowRequest, tag="add"):
+    fields: dict[str, str | None]
+
+
+class _Restore(_RowRequest, tag="restore"):
+    change: str
+    version: str | None = None
+    confirmed: bool = False
+
+
+_Write = _Save | _Delete | _Add | _Restore
+_DECODER = msgspec.json.Decoder(_ListSlots | _ListRows | _Show | _NewForm | _Write)
 
 
 class Operator(NamedTuple):
@@ -96,18 +116,36 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         return 200, await _show_row(app, view, request.key, operator)
     if not operator.may_write:
         raise RequestRejected(403, _READ_ONLY, closes=False)
-    outcome = await _write(app, view, request, operator)
+    if isinstance(request, _NewForm):
+        key = display_text(await app.run(view.cell, False, unused_key, (app, view)))
+        return 200, {
+            "key": key,
+            "key_label": type_label(view.decl.declared.key),
+            "fields": RowForm(app.codecs, view, None).describe(),
+        }
+    version = None if isinstance(request, _Add) else request.version
+    editor = RowEditor(app, view, request.key, version, operator.name)
+    outcome = await _write(app, editor, request, operator)
     if isinstance(outcome, Rejection):
         return outcome.status, {"error": outcome.error, "fields": outcome.fields}
-    return 200, {"effects": list(map(list, outcome))}
+    return 200, {
+        "effects": list(map(list, outcome)),
+        "change": editor.change,
+        "runs": [run._asdict() for run in editor.runs[:_RUNS]],
+        "run_count": len(editor.runs),
+    }
 
 
 async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
+    if search.deleted:
+        await _adopt_log(app, view)
     page = await search_rows(app, view, search)
     references = ForeignKeys(app, view)
     names = [name for row in page.rows for name in row.fields]
     if view.record and not view.slot.rules.encrypted:
         names = [*(field.name for field in view.record.fields), *names]
+    if search.deleted:
+        names = [DELETED_AT, DELETED_BY, *names]
     columns = list(dict.fromkeys(names or [VALUE]))[:_COLUMNS]
     longest = limits.DATA_SHOWN if page.is_log else _CELL_CHARS  # a record has no page of its own
 
@@ -120,6 +158,8 @@ async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
         **page._asdict(),
         "type": view.decl.type_text,
         "is_encrypted": view.slot.rules.encrypted,
+        "is_versioned": view.slot.rules.versioned,
+        "can_add": not (page.is_log or add_obstacle(view)),
         "key_parts": [f"{KEY}[{at}]" for at in range(len(view.decl.tuple_key))],
         "columns": columns,
         "rows": list(map(describe, page.rows)),
@@ -180,11 +220,16 @@ def _states(view: SlotView, entity: str) -> list[Json]:
 
 
 async def _write(
-    app: App, view: SlotView, request: _Save | _Delete, operator: Operator
+    app: App, editor: RowEditor, request: _Write, operator: Operator
 ) -> Effects | Rejection:
-    editor = RowEditor(app, view, request.key, request.version, operator.name)
     if isinstance(request, _Save):
         action, writing = "row edit", editor.save(request.fields)
+    elif isinstance(request, _Add):
+        action, writing = "row insertion", editor.save(request.fields)
+    elif isinstance(request, _Restore):
+        action, writing = "row restore", editor.restore(request.change, request.confirmed)
+        if not request.confirmed:
+            return await writing
     elif request.confirmed is None:
         return await editor.delete(None)
     else:
@@ -198,7 +243,7 @@ async def _write(
             result = "failed"
         raise
     finally:
-        operator.audit(action, f"{view.name} {request.key} {result}")
+        operator.audit(action, f"{request.slot} {request.key} {result}")
     if not isinstance(outcome, Rejection):  # without the key: not all viewers are operators
-        app.node_events.notify(f"{action} in {view.name} by {printable(operator.name)}")
+        app.node_events.notify(f"{action} in {request.slot} by {printable(operator.name)}")
     return outcome

@@ -1,4 +1,4 @@
-"""Saves and deletes one row for an operator, unless it has changed since they read it."""
+"""Writes one row for an operator, unless it has changed since they read it."""
 
 from __future__ import annotations
 
@@ -9,18 +9,23 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...context.call_context import BY_HAND, SYSTEM, call_scope
 from ...errors import REQUIRE_FAILED, TYPE, SomaError
-from ...executor.audit.edit_log import CHANGED, DELETED, Author
+from ...executor.audit.edit_log import CHANGED, DELETED, Author, Record, describe_change
 from ...executor.audit.masking import MASK
 from ...executor.audit.operator_writes import finish_operator_write
 from ...executor.audit.slot_view import Row, SlotView
+from ...executor.imported_ids import reserve_ids
+from ...protocols.id_ranges import ids_in
 from ...rules.incremental import Violation
 from ...txn.slots.unique_fields import field_path
 from ...txn.transaction import CURRENT, fetched, repeatable
 from ...validation.violations import ConstraintViolation
+from ...values import Value
 from ...values.json_codec import to_json
 from ...values.row_digest import row_digest
 from .foreign_keys import ForeignKeys
 from .row_form import InvalidFields, RowForm
+from .row_history import restored_value
+from .waiting_runs import WaitingRun, waiting_runs
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -30,6 +35,7 @@ Effects = list[tuple[str, str, int]]
 
 _VIA = "support page"
 _OUTDATED = "the row has changed since you opened it: reload it, and repeat your change"
+_TAKEN = "a row with this key exists already"
 _OTHER_EFFECTS = "the rows that refer to this one have changed: review the deletion again"
 _CONCEALED = "the row does not have its declared type; soma eval shows the details"
 
@@ -52,50 +58,94 @@ def write_obstacle(view: SlotView) -> str:
     return ""
 
 
+def add_obstacle(view: SlotView) -> str:
+    """Return why the page cannot add rows to a slot, or ""."""
+    if view.slot.rules.encrypted or view.decl.declared.name == "List":
+        return "this slot is encrypted or a List: add to it with soma eval --write"
+    return write_obstacle(view)
+
+
+def unused_key(app: App, view: SlotView) -> int | None:
+    """Draw an id for a new row, if handlers give a slot's rows the keys of `next_id`."""
+    counters = app.spec.storage.id_sources.get(view.decl.table)
+    if counters and view.decl.declared.key.name == "Int":
+        return view.cell.next_id(min(counters))
+    return None
+
+
 def row_version(app: App, view: SlotView, row: Row) -> str:
     """Return a string that changes with a row, and says nothing about its secrets."""
     secret = app.edit_log.digest_key(view) if _has_secrets(view, row) else b""
     return hmac.digest(secret, row_digest(row.error, row.value), "sha256").hex()
 
 
-def _has_secrets(view: SlotView, row: Row) -> bool:
+def _has_secrets(view: SlotView, row: Row | None) -> bool:
     return MASK in to_json(view.shown(row))
 
 
 class RowEditor:
-    """The writes of the operator `by` to the `version` of a row. They may raise SomaError."""
+    """The writes of the operator `by` to the `version` of a row. They may raise SomaError.
 
-    def __init__(self, app: App, view: SlotView, key: str, version: str, by: str) -> None:
+    An absent row has the version None. A preview leaves its `runs` or its `change` here.
+    """
+
+    def __init__(self, app: App, view: SlotView, key: str, version: str | None, by: str) -> None:
         self._app = app
         self._view = view
         self._key = view.parse_key(key)
         self._version = version
         self._author = Author(by, _VIA)
+        self._stores_secrets = False
+        self.runs: list[WaitingRun] = []
+        self.change: Record | None = None
 
     async def save(self, entered: Mapping[str, str | None]) -> Effects | Rejection:
-        """Replace some fields of the row."""
-        spec, view = self._app.spec, self._view
+        """Replace some fields of the row, or add the row if it is absent."""
+        app, view = self._app, self._view
+        if self._version is None and (obstacle := add_obstacle(view)):
+            return Rejection(409, obstacle)
 
-        def write(row: Row) -> None:
-            value = RowForm(self._app.codecs, view, row).apply(entered)
-            if spec.has.checked_writes or spec.types.constraints_in(view.decl.declared.row):
-                value = view.slot.checked(self._key, value)
-            view.slot.set(self._key, value)
+        def write(row: Row | None) -> None:
+            value = RowForm(app.codecs, view, row).apply(entered)
+            self._store(value)
+            if row is None:  # a handler must not draw the same id later
+                own_id = value.get("id") if type(value) is dict else None
+                reserve_ids(app, view.decl.table, max([0, *ids_in(self._key), *ids_in(own_id)]))
 
         return await self._run(write)
+
+    async def restore(self, change: str, is_confirmed: bool) -> Effects | Rejection:
+        """Store the row as it was before a change. Unless that `is_confirmed`, only try it."""
+        view = self._view
+
+        def write(row: Row | None) -> None:
+            value = restored_value(self._app, view, view.slot.row_key(self._key), change)
+            self.change = describe_change(view, row, Row(value))
+            self._store(value)
+
+        return await self._run(write, is_preview=not is_confirmed)
+
+    def _store(self, value: Value) -> None:
+        spec, view = self._app.spec, self._view
+        self._stores_secrets = _has_secrets(view, Row(value))
+        if spec.has.checked_writes or spec.types.constraints_in(view.decl.declared.row):
+            value = view.slot.checked(self._key, value)
+        view.slot.set(self._key, value)
 
     async def delete(self, confirmed: Effects | None) -> Effects | Rejection:
         """Delete the row if that has the `confirmed` effects. For None, only return them."""
 
-        def write(_row: Row) -> None:
+        def write(_row: Row | None) -> None:
             self._view.slot.delete(self._key)
-            if confirmed not in (None, self._effects()):
+            if confirmed is None:
+                self.runs = waiting_runs(self._app, self._view)
+            elif confirmed != self._effects():
                 raise SomaError(_OTHER_EFFECTS, REQUIRE_FAILED)
 
         return await self._run(write, is_preview=confirmed is None)
 
     async def _run(
-        self, write: Callable[[Row], None], is_preview: bool = False
+        self, write: Callable[[Row | None], None], is_preview: bool = False
     ) -> Effects | Rejection:
         if obstacle := write_obstacle(self._view):
             return Rejection(409, obstacle)
@@ -112,11 +162,12 @@ class RowEditor:
             outcome: Effects | Rejection = await self._app.run(cell, True, body)
         return outcome
 
-    async def _attempt(self, write: Callable[[Row], None]) -> Effects | Rejection:
+    async def _attempt(self, write: Callable[[Row | None], None]) -> Effects | Rejection:
         app, view, transaction = self._app, self._view, CURRENT.get()
         row = await fetched(lambda: view.get(transaction, view.slot.row_key(self._key)))
-        if row is None or await fetched(row_version, app, view, row) != self._version:
-            return Rejection(409, _OUTDATED)
+        version = None if row is None else await fetched(row_version, app, view, row)
+        if version != self._version:
+            return Rejection(409, _TAKEN if self._version is None else _OUTDATED)
         try:
             await fetched(repeatable, write, row)
             if app.rules is not None:  # a preview never reaches the check at commit
@@ -128,7 +179,8 @@ class RowEditor:
             return Rejection(422, error.public_message)
         except SomaError as error:
             if error.kind == TYPE:  # its message may quote the row
-                return Rejection(422, _CONCEALED if _has_secrets(view, row) else error.message)
+                is_secret = self._stores_secrets or _has_secrets(view, row)
+                return Rejection(422, _CONCEALED if is_secret else error.message)
             if error.kind != REQUIRE_FAILED:
                 raise
             return Rejection(409, error.bare_message, self._fields_at_fault(error))

@@ -16,6 +16,7 @@ from ...validation.mismatch import TypeMismatch
 from ...values import Value, Variant, equals_strictly
 from ...values.json_codec import to_json
 from ...values.scalars import PRIMITIVES, SCALARS
+from .type_labels import type_label
 
 _SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
 
@@ -39,6 +40,7 @@ class _Control:
         self._choices = self._list_choices()
         self._is_json = not (self._choices or self._types.scalar(declared))
         self._text = display_text(shown)
+        self.is_missing = value is None and not self._codec.optional
         self.lock = self._lock(value, shown)
         """Why the field cannot be edited, or ""."""
         if self._is_json and value is not None and not self.lock:
@@ -85,6 +87,7 @@ class _Control:
         """Return what the page needs to draw the control."""
         return {
             "type": self._declared.text,
+            "label": type_label(self._declared),
             "kind": "JSON" if self._is_json else self._declared.name,
             "choices": list(self._choices),
             "optional": self._codec.optional,
@@ -94,9 +97,12 @@ class _Control:
 
 
 class RowForm:
-    """The controls of one row."""
+    """The controls of one row, or for None those of a new one, with its defaults."""
 
-    def __init__(self, codecs: Codecs, view: SlotView, row: Row) -> None:
+    def __init__(self, codecs: Codecs, view: SlotView, row: Row | None) -> None:
+        self._is_new = row is None
+        if row is None:
+            row = Row(codecs.completed({}, view.record.name) if view.record else None)
         self._row = row
         self._has_fields = view.has_fields(row.value)
         types = {VALUE: view.decl.declared.row}
@@ -112,7 +118,10 @@ class RowForm:
         for name, control in self._controls.items():
             if row.error:
                 control.lock = "the row cannot be read: replace it with soma eval"
-            elif view.is_secret(name) and control.describe()["kind"] == "String":
+            elif (
+                view.is_secret(view.decl.name if name == VALUE else name)
+                and control.describe()["kind"] == "String"
+            ):
                 control.lock = "masked"  # also while it is `()`, or a password would be stored
 
     def describe(self) -> list[dict[str, Any]]:
@@ -122,6 +131,9 @@ class RowForm:
     def apply(self, entered: Mapping[str, str | None]) -> Value:
         """Return the row with some fields replaced. Raises InvalidFields."""
         values, problems = {}, {}
+        for name in self._missing(entered):
+            is_locked = self._controls[name].lock
+            problems[name] = "add such a row with soma eval" if is_locked else "a value is required"
         for name, string in entered.items():
             control = self._controls.get(name)
             if control is None or control.lock:
@@ -133,4 +145,11 @@ class RowForm:
                 problems[name] = str(error)
         if problems:
             raise InvalidFields(problems)
-        return {**self._row.value, **values} if self._has_fields else values[VALUE]
+        return {**self._row.value, **values} if self._has_fields else values.get(VALUE)
+
+    def _missing(self, entered: Mapping[str, str | None]) -> list[str]:
+        """Return the fields without which a new row cannot be stored."""
+        if not self._is_new:
+            return []
+        controls = self._controls.items()
+        return [name for name, control in controls if control.is_missing and name not in entered]

@@ -7,12 +7,15 @@ from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...context.call_context import BY_HAND
+from ...errors import REQUIRE_FAILED, SomaError
 from ...executor.audit.edit_log import Record, describe_change
 from ...executor.audit.masking import MASK
 from ...executor.audit.slot_view import VALUE, Row, SlotView
 from ...storage.rows import Item, TableEntry
 from ...txn.slots.slot_history import LOG_START, Position, Version, newest, row_prefix
 from ...txn.transaction import CURRENT
+from ...values import Value
+from ...values.json_codec import to_json
 from ...values.slot_keys import unescaped
 
 if TYPE_CHECKING:
@@ -70,6 +73,48 @@ def _changes(
     if rules.encrypted:  # it may not have been when these were recorded
         edits = [{**edit, "fields": [[VALUE, MASK, MASK]]} for edit in edits]
     return sorted([*changes, *edits], key=itemgetter("at"), reverse=True)
+
+
+def restored_value(app: App, view: SlotView, key: str, change: str) -> Value:
+    """Return what the row under a stored key was before a change. Raises SomaError.
+
+    Its masked fields stay as they are now, or a restored name would bring back an old password.
+    """
+    older, current = _restorable_row(app, view, key, change), view.get(CURRENT.get(), key)
+    if current is None or not (view.has_fields(current.value) and view.has_fields(older.value)):
+        return older.value
+    shown = (*view.shown(older).items(), *view.shown(current).items())
+    masked = {name for name, value in shown if MASK in to_json(value)}
+    return older.value | {name: current.value.get(name) for name in sorted(masked)}
+
+
+def _restorable_row(app: App, view: SlotView, key: str, change: str) -> Row:
+    history, entry = view.slot.history, None
+    if history is not None and change.startswith(row_prefix(unescaped(key))):
+        entry = CURRENT.get().get(history.table, change)
+    version = {} if entry is None else entry.value
+    row = replaced_row(view, version)
+    if history is None or row is None or version["replaced_at"] < history.retained_from():
+        problem = "this version is no longer stored"
+    elif history.migration_of(version) < _pending_conversion(app, view):
+        problem = "a migration has yet to convert this version: restore it once that has finished"
+    elif row.error or version.get("unconverted"):
+        problem = "this version could not be converted to the row's current type: enter its values"
+    else:
+        return row
+    raise SomaError(problem, REQUIRE_FAILED)
+
+
+def _pending_conversion(app: App, view: SlotView) -> int:
+    """Return the last migration that has yet to convert some of a slot's versions, or 0."""
+    if app.migrations is None:
+        return 0
+    for cell in app.migrations.cells:
+        if cell.cell is view.cell:
+            fence, _ = cell.fence(CURRENT.get())
+            number = cell.converter.last_change(view.decl.name, cell.version)
+            return number if number > fence.floor else 0
+    return 0
 
 
 def replaced_row(view: SlotView, version: Version) -> Row | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+from datetime import UTC, datetime
 from decimal import Decimal, InvalidOperation
 from functools import partial
 from time import monotonic
@@ -17,9 +18,12 @@ from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, val
 from ...storage.fetching import gather
 from ...storage.hints import yield_to_requests
 from ...storage.interface import KeyRange, TableHandle
-from ...storage.rows import Item, Key
+from ...storage.rows import Item, Key, TableEntry
 from ...txn.transaction import CURRENT
 from ...values import Value
+from ...values.slot_keys import escaped
+from .deleted_rows import deletions_among, newest_versions
+from .row_history import replaced_row
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -32,6 +36,8 @@ _COMPARISONS = {
 }
 _NUMBERS = (int, float, Decimal)
 _SORTED_CHARS = 200
+DELETED_AT, DELETED_BY = "_deleted_at", "_deleted_by"
+"""The further fields of a deleted row."""
 
 _StoredKey = Annotated[int, msgspec.Meta(ge=0, le=2**62)] | str
 _Position = tuple[int, Decimal, str, _StoredKey]
@@ -73,6 +79,7 @@ class Search(msgspec.Struct, kw_only=True):
     sort: str = ""
     descending: bool = False
     cursor: str = ""
+    deleted: bool = False
 
 
 class _Cursor(msgspec.Struct):
@@ -111,18 +118,19 @@ async def search_rows(app: App, view: SlotView, search: Search) -> Page:
     table, cursor = await app.run(view.cell, False, _start, (view, search))
     selection = _Selection(view, table, search, cursor)
     if cursor.best:
-        selection.add(await app.run(view.cell, False, _read_rows, (table, cursor.best)))
+        selection.add(await app.run(view.cell, False, _read_rows, (view, table, cursor.best)))
     deadline = monotonic() + limits.SCAN_SECONDS
     most_examined = cursor.examined + limits.SCAN_ROWS
     while cursor.examined < most_examined and monotonic() < deadline:
         size = min(limits.SCAN_PAGE_ROWS, most_examined - cursor.examined)
         wanted = KeyRange(cursor.after, limit=size)
-        rows = await app.run(view.cell, False, read_page, (table, wanted))
+        keys, rows = await app.run(view.cell, False, _read_page, (view, table, wanted))
         selection.add(rows)
-        cursor.examined += len(rows)
-        if len(rows) < size or (selection.is_full and not cursor.sort):
+        cursor.examined += len(keys)
+        is_last = not keys if search.deleted else len(keys) < size
+        if is_last or (selection.is_full and not cursor.sort):
             return selection.page(has_stopped=False)
-        cursor.after = rows[-1][0]
+        cursor.after = keys[-1]
         await yield_to_requests()
     return selection.page(has_stopped=True)
 
@@ -143,11 +151,10 @@ class _Selection:
         return len(self._matches) > limits.ROWS_BROWSED
 
     def add(self, rows: list[Item]) -> None:
-        view, sort, previous = self._view, self._cursor.sort, self._cursor.previous
+        sort, previous = self._cursor.sort, self._cursor.previous
         follows = operator.lt if self._search.descending else operator.gt
         for stored, entry in rows:
-            key = stored if self._is_log else view.key(stored)
-            fields = view.shown(view.row(entry))
+            key, fields = self._shown(stored, entry)
             if not self._accepts(key, fields):
                 continue
             # Tuple keys are stored in their order, which is not that of their text.
@@ -158,6 +165,15 @@ class _Selection:
         if sort:
             self._matches.sort(key=lambda match: match.position, reverse=self._search.descending)
         del self._matches[limits.ROWS_BROWSED + 1 :]
+
+    def _shown(self, stored: Key, entry: TableEntry) -> tuple[Value, Fields]:
+        view = self._view
+        if not self._search.deleted:
+            return stored if self._is_log else view.key(stored), view.shown(view.row(entry))
+        version = entry.value
+        time = datetime.fromtimestamp(version["replaced_at"] / 1000, UTC)
+        deletion = {DELETED_AT: time.isoformat("T", "milliseconds"), DELETED_BY: version.get("by")}
+        return view.key(escaped(version["key"])), deletion | view.shown(replaced_row(view, version))
 
     def _accepts(self, key: Value, fields: Fields) -> bool:
         for condition in self._search.filters:
@@ -184,6 +200,11 @@ class _Selection:
 
 def _start(view: SlotView, search: Search) -> tuple[TableHandle, _Cursor]:
     """Return the table to scan, which is the log if a slot has only that, and where to begin."""
+    if search.deleted:
+        if view.slot.history is None:
+            raise invalid_value(f"'{view.name}' is not versioned, so it keeps no deleted rows")
+        cursor = _decode_cursor(search.cursor, str) if search.cursor else _Cursor(search.sort)
+        return view.slot.history.table, cursor
     transaction, table = CURRENT.get(), view.slot.table
     first = transaction.keys(table, KeyRange(limit=1))
     if not first and (first := transaction.keys(view.slot.log, KeyRange(limit=1))):
@@ -213,14 +234,23 @@ def _decode_cursor(encoded: str, key_type: type) -> _Cursor:
     return cursor
 
 
-def read_page(table: TableHandle, wanted: KeyRange) -> list[Item]:
-    """Return a range of a table in the current transaction."""
-    return CURRENT.get().scan(table, wanted)
+def _read_page(
+    view: SlotView, table: TableHandle, wanted: KeyRange
+) -> tuple[list[Key], list[Item]]:
+    """Return the keys that a step of a scan examines, and the rows to select from."""
+    history = view.slot.history
+    if history is not None and table is history.table:
+        keys = newest_versions(history, wanted)
+        return keys, _read_rows(view, table, keys)
+    rows = CURRENT.get().scan(table, wanted)
+    return [key for key, _ in rows], rows
 
 
-def _read_rows(table: TableHandle, keys: list[Key]) -> list[Item]:
+def _read_rows(view: SlotView, table: TableHandle, keys: list[Key]) -> list[Item]:
     entries = gather(partial(CURRENT.get().get, table, key) for key in keys)
-    return [(key, entry) for key, entry in zip(keys, entries, strict=True) if entry is not None]
+    rows = [(key, entry) for key, entry in zip(keys, entries, strict=True) if entry is not None]
+    history = view.slot.history
+    return deletions_among(history, rows) if history and table is history.table else rows
 
 
 def _position(value: Value, stored: Key) -> _Position:

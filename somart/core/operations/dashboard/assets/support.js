@@ -1,5 +1,5 @@
 "use strict";
-// The support page. The URL's fragment says what is shown: a `slot`, with a `key` or with a search.
+// The support page. The URL's fragment says what is shown: a `slot`, with a `key`, a search or `adding`.
 // Stored data is always inserted as text, never as HTML, and stays a string.
 
 const $ = id => document.getElementById(id);
@@ -40,11 +40,38 @@ const button = (text, onclick, style) => h("button", { type: "button", class: st
 const notice = (level, ...children) => h("p", { class: `notice ${level}`, role: level === "bad" ? "alert" : "status" }, children);
 const section = (title, ...children) => h("section", { "aria-label": title }, h("h2", null, title), children);
 const option = (value, text = value) => h("option", { value }, text);
-const valueText = text => text ?? h("span", { class: "null" }, "null");
-const fieldName = name => name.replace(/^_(?=(key|value|error)\b)/, "");
+const fieldName = name => name.replace(/^_(?=(key|value|error)\b)/, "").replace(/^_deleted_/, "deleted ");
 const rowCount = count => `${count.toLocaleString("en-US")} ${count === 1 ? "row" : "rows"}`;
 const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 const filterText = ([field, test, operand]) => `${fieldName(field)} ${test} ${operand}`.trim();
+
+// --- times ---------------------------------------------------------------------------------------
+
+const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+const TIME_NAME = /(^|_)(at|time|timestamp|created|updated|expires|since|until|due)(_ms)?$/;
+const DURATION_UNITS = [["day", 864e5], ["hour", 36e5], ["minute", 6e4], ["second", 1e3], ["millisecond", 1]];
+
+// Return the time in a field, in Unix milliseconds, or NaN. An Int is one only if its name says so.
+function timeIn(name, text) {
+  if (ISO_TIME.test(text)) return Date.parse(text);
+  return TIME_NAME.test(name) && /^[12]\d{9}(\d{3})?$/.test(text) ? Number(text.padEnd(13, "0")) : NaN;
+}
+
+function localTime(milliseconds, title) {
+  const time = new Date(milliseconds), format = { dateStyle: "medium", timeStyle: "long" };
+  return h("time", { datetime: time.toISOString(), title }, time.toLocaleString("en-GB", format));
+}
+
+function duration(milliseconds) {
+  const [unit, size] = DURATION_UNITS.find(([, size]) => milliseconds % size === 0);
+  return (milliseconds / size).toLocaleString("en-US", { style: "unit", unit, unitDisplay: "long" });
+}
+
+function valueText(name, text) {
+  if (text === null) return h("span", { class: "null" }, "null");
+  const time = timeIn(name, text);
+  return isNaN(time) ? text : localTime(time, text);
+}
 
 // --- navigation and requests ---------------------------------------------------------------------
 
@@ -56,8 +83,8 @@ function href({ filters, ...target }) {
 
 function currentTarget() {
   const parameters = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
-  const { slot = session.slots[0], key, search, sort, descending, cursor, filters = "[]" } = parameters;
-  return { slot, key, search, sort, cursor, descending: !!descending, filters: JSON.parse(filters) };
+  const { slot = session.slots[0], key, search, sort, descending, deleted, adding, cursor, filters = "[]" } = parameters;
+  return { slot, key, search, sort, cursor, adding, descending: !!descending, deleted: !!deleted, filters: JSON.parse(filters) };
 }
 
 const link = (target, ...children) => h("a", { href: href(target) }, children);
@@ -112,7 +139,7 @@ function rowTable(query, page) {
   }
   function line({ key, cells, links }) {
     const open = h("a", { href: href({ slot: query.slot, key }), "aria-label": `Open row ${key}` }, key || '""');
-    const cell = (name, at) => h("td", null, Object.hasOwn(links, name) ? link(links[name], cells[at]) : valueText(cells[at]));
+    const cell = (name, at) => h("td", null, Object.hasOwn(links, name) ? link(links[name], cells[at]) : valueText(name, cells[at]));
     return h("tr", null, h("td", null, page.is_log ? key : open), page.columns.map(cell));
   }
   return h("div", { class: page.is_log ? "wide rows log" : "wide rows", tabindex: 0, role: "region", "aria-label": "Rows" },
@@ -123,8 +150,12 @@ function rowTable(query, page) {
 async function listView({ cursor, ...query }) {
   const page = await send("list", { ...query, cursor });
   const advance = () => go({ ...query, cursor: page.cursor });
+  const { slot, deleted } = query;
   return [
-    h("h1", null, query.slot, " ", h("code", { class: "dim" }, page.type)),
+    h("div", { class: "row title" },
+      h("h1", { title: page.type }, deleted ? [link({ slot }, slot), dim(" / "), "Deleted rows"] : slot),
+      !deleted && page.is_versioned && link({ slot, deleted: true, sort: "_deleted_at", descending: true }, "Deleted rows"),
+      !deleted && page.can_add && session.may_write && button("Add row", () => go({ slot, adding: true }))),
     searchTools(query, page),
     page.is_encrypted && h("p", { class: "dim" }, "This slot is encrypted, so only its keys are shown and searched."),
     page.has_stopped && notice("warn", `The scan stopped after ${rowCount(page.examined)}, and this list covers only those. `,
@@ -162,8 +193,14 @@ function control(field, at, isRowLocked) {
   const absent = h("input", { type: "checkbox", "aria-label": `${label} is null`, checked: field.text === null, disabled: isLocked });
   input.id = `field-${at}`;
   input.setAttribute("aria-describedby", problem.id);
-  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; };
-  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; };
+  const hint = h("small", { class: "dim" });
+  function showTime() {
+    const time = timeIn(field.name, input.value);
+    fill(hint, isNaN(time) ? field.kind === "DateTime" && "For example 2030-01-31T09:30:00Z" : localTime(time));
+  }
+  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; showTime(); };
+  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; showTime(); };
+  showTime();
   const value = () => absent.checked ? null : input.value;
   const initial = value();  // not `field.text`, whose line breaks the browser has normalized
   return {
@@ -175,46 +212,95 @@ function control(field, at, isRowLocked) {
       input.setAttribute("aria-invalid", !!message);
     },
     element: h("div", { class: "field" },
-      h("div", { class: "row" }, h("label", { for: input.id }, label), h("code", { class: "dim" }, field.type),
+      h("div", { class: "row" }, h("label", { for: input.id }, label), h("small", { class: "dim", title: field.type }, field.label),
         field.optional && h("label", { class: "absent" }, absent, " null")),
-      input, field.lock && h("small", { class: "dim" }, sentence(field.lock)), problem),
+      input, hint, field.lock && h("small", { class: "dim" }, sentence(field.lock)), problem),
   };
 }
 
-function confirmDeletion({ slot, key }, effects) {
-  const effect = ([name, action, count]) => h("li", null,
-    `${action === "deleted" ? "Deletes" : "Clears the reference in"} ${rowCount(count)} of ${name}`);
-  const dialog = h("dialog", { "aria-label": "Confirm deletion" }, h("h2", null, `Delete ${key} from ${slot}?`),
-    h("ul", null, effects.map(effect)),
-    h("div", { class: "row actions" }, button("Cancel", () => dialog.close()),
-      button("Delete permanently", () => dialog.close("delete"), "danger")));
+// Return whether the operator has pressed the button `action`.
+function ask(question, action, style, ...details) {
+  const dialog = h("dialog", { "aria-label": question }, h("h2", null, question), details,
+    h("div", { class: "row actions" }, button("Cancel", () => dialog.close()), button(action, () => dialog.close("yes"), style)));
   $("view").append(dialog);
   dialog.showModal();
   return new Promise(resolve => {
-    dialog.onclose = () => { dialog.remove(); resolve(dialog.returnValue === "delete"); };
+    dialog.onclose = () => { dialog.remove(); resolve(dialog.returnValue === "yes"); };
   });
+}
+
+function confirmDeletion({ slot, key }, { effects, runs, run_count }) {
+  const effect = ([name, action, count]) => h("li", null,
+    `${action === "deleted" ? "Deletes" : "Clears the reference in"} ${rowCount(count)} of ${name}`);
+  const run = ({ workflow, id, step, is_of_row }) => h("li", null,
+    h("a", { href: `${BASE}#${encodeURIComponent(id)}` }, `${workflow} ${id}`), ` is at step ${step}`,
+    !is_of_row && dim(" (it has the same id, but may belong to another slot)"));
+  return ask(`Delete ${key} from ${slot}?`, "Delete row", "danger", h("ul", null, effects.map(effect)),
+    runs.length > 0 && [
+      notice("warn", "These workflow runs will continue. To stop one, first abort it on the dashboard."),
+      h("ul", null, runs.map(run), run_count > runs.length && h("li", null, `and ${run_count - runs.length} more`)),
+    ]);
+}
+
+// Show why a write has failed: in `alert`, and beside the controls at fault.
+function showFailure(error, alert, controls, ...more) {
+  const problems = new Map(Object.entries(error.fields ?? {}));
+  document.querySelector(".notice.ok")?.remove();
+  fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ", more);
+  for (const { name, report } of controls) report(problems.get(name));
+  document.querySelector('[aria-invalid="true"]')?.focus();
+}
+
+async function newRowView({ slot }) {
+  const blank = await send("new", { slot }), alert = notice("bad");
+  const key = { name: "_key", label: blank.key_label, kind: "String", choices: [], text: blank.key ?? "" };
+  const withId = field => field.name === "id" && blank.key ? { ...field, text: blank.key } : field;
+  const controls = [key, ...blank.fields.map(withId)].map((field, at) => control(field, at, false));
+  async function add() {
+    const [keyControl, ...others] = controls, target = { slot, key: keyControl.value() };
+    if (!target.key) throw Object.assign(new Error("the row has no key"), { fields: { _key: "a value is required" } });
+    const entered = others.filter(({ name, isChanged }) => isChanged() || (name === "id" && blank.key));
+    await send("add", { ...target, fields: Object.fromEntries(entered.map(({ name, value }) => [name, value()])) });
+    history.replaceState(null, "", href(target));
+    await render("Added.");
+  }
+  return [
+    h("h1", null, link({ slot }, slot), dim(" / "), "New row"),
+    h("div", { class: "new" }, section("Fields",
+      form({ class: "editor" }, () => add().catch(error => showFailure(error, alert, controls)),
+        controls.map(({ element }) => element), alert, h("div", { class: "row" }, h("button", { class: "primary" }, "Add"))))),
+  ];
+}
+
+// Return a button that stores a row as it was before a change, and the place for its failure.
+function restoreButton({ slot, key }, row, { id }, text, style) {
+  const target = { slot, key, version: row.version, change: id }, alert = notice("bad");
+  async function restore() {
+    const { change } = await send("restore", target);
+    if (row.fields && !change.fields.length) return render("The row has these values already, apart from any masked fields.");
+    const note = row.fields ? "Masked fields keep their current values." : "Rows and states that were deleted with it do not come back.";
+    if (!await ask(`Restore ${key} in ${slot}?`, "Restore", "primary", differences(change), h("p", { class: "dim" }, note))) return;
+    await send("restore", { ...target, confirmed: true });
+    await render("Restored.");
+  }
+  const report = error => showFailure(error, alert, [], Object.entries(error.fields ?? {}).map(([name, problem]) => `${name}: ${problem}. `));
+  return id && !row.lock && h("div", { class: "restore" }, button(text, () => restore().catch(report), style), alert);
 }
 
 function editor({ slot, key }, row) {
   const target = { slot, key, version: row.version }, alert = notice("bad");
   const controls = row.fields.map((field, at) => control(field, at, !!row.lock));
-  function report(error) {
-    const problems = new Map(Object.entries(error.fields ?? {}));
-    document.querySelector(".notice.ok")?.remove();
-    fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ",
-      !problems.size && button("Reload row", () => render(), "small"));
-    for (const { name, report } of controls) report(problems.get(name));
-    document.querySelector('[aria-invalid="true"]')?.focus();
-  }
+  const report = error => showFailure(error, alert, controls,
+    !Object.keys(error.fields ?? {}).length && button("Reload row", () => render(), "small"));
   async function save() {
     const changed = controls.filter(({ isChanged }) => isChanged()).map(({ name, value }) => [name, value()]);
     if (changed.length) await send("save", { ...target, fields: Object.fromEntries(changed) });
     await render(changed.length ? "Saved." : "No field was changed.");
   }
   async function remove() {
-    const { effects } = await send("delete", target);
-    if (!await confirmDeletion(target, effects)) return;
-    await send("delete", { ...target, confirmed: effects });
+    const preview = await send("delete", target);
+    if (!await confirmDeletion(target, preview)) return;
+    await send("delete", { ...target, confirmed: preview.effects });
     await render("Deleted.");
   }
   const actions = h("div", { class: "row actions" }, h("button", { class: "primary" }, "Save"),
@@ -223,25 +309,44 @@ function editor({ slot, key }, row) {
     controls.map(({ element }) => element), alert, row.lock ? dim(sentence(row.lock)) : actions);
 }
 
-function change({ at, by, via, action, fields, omitted, rows }) {
+function differences({ action, fields, omitted }) {
   function difference([name, before, after]) {
     const values = [
-      action !== "created" && h("del", { class: "bad" }, valueText(before)),
+      action !== "created" && h("del", { class: "bad" }, valueText(name, before)),
       action === "changed" && " → ",
-      !["deleted", "replaced"].includes(action) && h("ins", { class: "ok" }, valueText(after)),
+      !["deleted", "replaced"].includes(action) && h("ins", { class: "ok" }, valueText(name, after)),
     ];
     return h("div", { class: "difference" }, h("code", null, fieldName(name)), " ", !omitted && values);
   }
-  const time = new Date(at), format = { dateStyle: "medium", timeStyle: "long" };
+  return [fields.map(difference), omitted && dim(`The values are not stored (${omitted}).`)];
+}
+
+function change(record, ...more) {
+  const { at, by, via, action, rows } = record;
   return h("li", null, h("b", null, by ?? (via ? "No user" : "Unknown user")),
     rows ? ` wrote ${rowCount(rows)}` : ` ${action} the row`,
-    h("div", { class: "dim" }, h("time", { datetime: time.toISOString() }, time.toLocaleString("en-GB", format)), via && ` · ${via}`),
-    fields.map(difference), omitted && dim(`The values are not stored (${omitted}).`));
+    h("div", { class: "dim" }, localTime(at), via && ` · ${via}`), differences(record), more);
+}
+
+function historySection(target, row) {
+  const item = record => change(record, restoreButton(target, row, record, "Restore previous version", "small"));
+  const older = row.has_removed_history ? "Older changes have been removed. " : "Older changes are not shown. ";
+  return section("History", h("ol", { class: "line" }, row.history.map(item)),
+    dim(row.has_more_history ? older : !row.history.length && "No changes are recorded. ",
+      row.history_complete_since && ["Changes before ", localTime(row.history_complete_since), " may have been removed. "],
+      row.history_retention && `Changes are kept for ${duration(row.history_retention)}. `,
+      !row.is_versioned && "This slot is not versioned, so only operators' changes appear here."));
+}
+
+function absentRow(target, row) {
+  const [latest] = row.history;
+  if (latest?.action !== "deleted") return dim("No row has this key.");
+  return [dim("This row has been deleted."), restoreButton(target, row, latest, "Restore row", "primary")];
 }
 
 const bulkWrites = records => records.length > 0 && section("Bulk writes",
   h("p", { class: "dim" }, "These writes to the slot were counted, but not recorded row by row."),
-  h("ol", { class: "line" }, records.map(change)));
+  h("ol", { class: "line" }, records.map(record => change(record))));
 
 function related(title, targets) {
   const item = ([path, target]) => h("li", null, path && dim(`${fieldName(path)} → `),
@@ -258,17 +363,14 @@ function states(entities) {
 
 async function rowView({ slot, key }, message) {
   const row = await send("show", { slot, key });
-  const history = section("History", h("ol", { class: "line" }, row.history.map(change)),
-    dim(!row.history.length && "No changes are recorded. ", row.has_more_history && "Older changes are not shown. ",
-      !row.is_versioned && "This slot is not versioned, so only operators' changes appear here."));
   return [
     h("h1", null, link({ slot }, slot), dim(" / "), key),
     message && notice("ok", message),
     h("div", { class: "two" },
-      h("div", null, section("Fields", row.fields ? editor({ slot, key }, row) : dim("No row has this key."))),
+      h("div", null, section("Fields", row.fields ? editor({ slot, key }, row) : absentRow({ slot, key }, row))),
       h("div", null, row.fields && states(row.states), related("Refers to", Object.entries(row.parents)),
         row.fields && related("Referred to by", row.children.map(target => [null, target])),
-        history, bulkWrites(row.bulk_writes))),
+        historySection({ slot, key }, row), bulkWrites(row.bulk_writes))),
   ];
 }
 
@@ -293,6 +395,7 @@ async function currentView(message) {
   fill($("slots"), session.slots.map(slot =>
     h("a", { href: href({ slot }), "aria-current": slot === target.slot && "page" }, slot)));
   if (!target.slot) return h("h1", null, "This program has no slots");
+  if (target.adding) return newRowView(target);
   return target.key === undefined ? listView(target) : rowView(target, message);
 }
 
