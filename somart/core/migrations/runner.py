@@ -165,6 +165,7 @@ class CellRunner:
         self._step_seconds = 0.0
         """The computing time of the latest step, including an estimate for its writes."""
         self._step_rows = 0
+        self._has_indexes = False
         self._has_run = False
         """Whether the current step has run already, so that another run is a retry."""
         self._max_step_rows = limits.MIGRATION_ROWS
@@ -424,6 +425,7 @@ class CellRunner:
         """
         known_done = None if self._fence is None else self._fence.done
         verdict = await self._validate_rules(may_start)
+        await self._build_indexes()
         self._cell.draws.clear()
         with self._step_scope():
             state = await self._commit(size, partial(self._step, may_start, known_done, verdict))
@@ -431,6 +433,21 @@ class CellRunner:
         self._recheck = False
         self._report()
         return not self._is_finished
+
+    async def _build_indexes(self) -> None:
+        """Complete the indexes before a backfill, which would otherwise scan for each row."""
+        next_number = self.done + 1
+        snapshots = self._cell.snapshots.items()
+        is_needed = any(slot.indexes for (number, _), slot in snapshots if number == next_number)
+        if self._has_indexes or not is_needed:
+            return
+        store: Any = self._app.engine
+        if hasattr(store, "build_indexes"):  # on a database server
+            await store.build_indexes(lambda _progress: None)
+        else:
+            while store.index_some():
+                await yield_to_requests()
+        self._has_indexes = True
 
     def _step_scope(self) -> AbstractContextManager[object]:
         """Make a step of a backfill a call, so that it takes turns with requests if it is long."""
