@@ -7,6 +7,9 @@ not know, and it may change an `immutable` row.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from ..errors import SomaError
 from ..model.migration_spec import BackfillSlotSpec
 from ..model.stored_types import parse_type
@@ -31,6 +34,7 @@ def bind_snapshots(cell: CellMigrations) -> None:
 
 def _snapshot(owner: CellMigrations, spec: BackfillSlotSpec) -> Slot:
     key = parse_type(spec.type).key
+    layout: Mapping[str, Any] = spec.layout
     decl: SlotDecl[Slot] = SlotDecl(
         spec.slot,
         spec.type,
@@ -38,7 +42,7 @@ def _snapshot(owner: CellMigrations, spec: BackfillSlotSpec) -> Slot:
         tuple_key=[part.name for part in key.args],
         int_keys=key.name in ("Int", "BigInt"),
         any_key=True,
-        **spec.layout,
+        **layout,
     )
     slot = decl.bind(owner.cell)
     slot.index(None)

@@ -59,7 +59,7 @@ class Converter:
         self._cell = cell
         self._slots = slots
         self.types = types
-        self._migrations: Sequence[MigrationSpec] = cell.soma_migrations or ()
+        self._migrations = cell.soma_migrations or ()
         self._rekeyed = {
             slot: migration.number for migration in self._migrations for slot in migration.rekeyed
         }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ..errors import SomaError
 from .program_spec import Prop
@@ -111,7 +111,7 @@ class BackfillSlotSpec(NamedTuple):
     slot: str
     type: str
     is_written: bool = False
-    layout: Mapping[str, Any] = {}
+    layout: Mapping[str, object] = {}
     """The indexes and plans of the backfill's queries, as keywords of a `SlotDecl`."""
 
 
