@@ -56,7 +56,7 @@ class Backfill:
         self.slots: dict[str, BackfillSlot] = {}
         for spec in self._migration.backfill_slots:
             owner = cell.peers[spec.cell]
-            snapshot = cell.snapshots[number, spec.name]
+            snapshot = cell.backfills.snapshots[number, spec.name]
             self.slots[spec.name] = BackfillSlot(owner, spec, snapshot, self._seen, self._copies)
             if owner is cell and spec.slot == self._step.source:
                 self._source = self.slots[spec.name]
@@ -77,7 +77,7 @@ class Backfill:
 
     def _reserve_keys(self) -> None:
         for table, highest in self._ids.taken.items():
-            self._cell.reserve_keys(table, highest)
+            self._cell.backfills.reserve_keys(table, highest)
 
     # --- what the code calls ----------------------------------------------------------------------
 
@@ -94,9 +94,9 @@ class Backfill:
         call = self._migration.number, self._index, self._key, builtin, debug(list(args))
         self._calls[call] += 1
         occurrence = call, self._calls[call]
-        if occurrence not in self._cell.draws:
-            self._cell.draws[occurrence] = builtin(*args)
-        return self._cell.draws[occurrence]
+        if occurrence not in self._cell.backfills.draws:
+            self._cell.backfills.draws[occurrence] = builtin(*args)
+        return self._cell.backfills.draws[occurrence]
 
     # --- rows -------------------------------------------------------------------------------------
 
@@ -198,9 +198,9 @@ class Backfill:
             # A version that lacks the field cannot store `()` in it, so a user may have cleared it.
             if name in known or name not in old.value:
                 filled[name] = new.value[name]
-            elif len(self._cell.left_empty) < limits.BACKFILL_REPORTED_ROWS:
+            elif len(self._cell.backfills.left_empty) < limits.BACKFILL_REPORTED_ROWS:
                 row = f"row {excerpt(visible_key)} of slot '{self._step.source}'"
-                self._cell.left_empty[f"'{name}' in {row}"] = None
+                self._cell.backfills.left_empty[f"'{name}' in {row}"] = None
         if filled:
             source.store(key, old.value | filled, old)
 

@@ -29,7 +29,7 @@ def bind_snapshots(cell: CellMigrations) -> None:
     """Give a cell's backfills their slots. That declares indexes, so the store must not be open."""
     for number, migration in cell.migrations.items():
         for spec in migration.backfill_slots:
-            cell.snapshots[number, spec.name] = _snapshot(cell.peers[spec.cell], spec)
+            cell.backfills.snapshots[number, spec.name] = _snapshot(cell.peers[spec.cell], spec)
 
 
 def _snapshot(owner: CellMigrations, spec: BackfillSlotSpec) -> Slot:

@@ -7,7 +7,7 @@ they use the cell's tables, so a version that lacks a started migration cannot c
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from ..base import limits
@@ -45,6 +45,19 @@ class TablePass(NamedTuple):
     process: Callable[[list[Item]], None]
 
 
+@dataclass
+class BackfillState:
+    """What the backfills of a cell need from one batch to the next."""
+
+    reserve_keys: ReserveKeys
+    snapshots: dict[tuple[int, str], Slot] = field(default_factory=dict)
+    """The slots that they read, by the number of the migration and their names in it."""
+    draws: dict[object, Value] = field(default_factory=dict)
+    """The random values and times of the current step."""
+    left_empty: dict[str, None] = field(default_factory=dict)
+    """Some fields that a second run has not filled, for the log."""
+
+
 _HISTORY = "history"
 """The key of the row with the `applied` digests, and the last migration that was `adopted`."""
 
@@ -69,7 +82,7 @@ class CellMigrations:
         reserve_keys: ReserveKeys,
     ) -> None:
         self.cell = cell
-        self.reserve_keys = reserve_keys
+        self.backfills = BackfillState(reserve_keys)
         self.peers = peers
         """Those of all cells, by their stored paths."""
         self.awaited = ""
@@ -86,14 +99,7 @@ class CellMigrations:
         self.version = max(self.migrations, default=0)
         self.has_fills = any(migration.only_fills for migration in self.migrations.values())
         self._last_pruned = last_pruned(self.migrations.values())
-        self.slots: dict[str, Slot] = {}
-        is_replicated = cell.soma_scale is not None or any(
-            getattr(cell, decl.attribute).table.remote for decl in cell.soma_slots.values()
-        )
-        for name, decl in cell.soma_slots.items():
-            bound = getattr(cell, decl.attribute)
-            if bound.rules.persistent and (decl.shared or not is_replicated):
-                self.slots[name] = bound.local if decl.shared else bound
+        self.slots = _migratable_slots(cell)
         self._bind_dropped_slots()
         self.dropped = {
             number: [table for drop in migration.drops for table in self._tables_of(drop)]
@@ -129,12 +135,6 @@ class CellMigrations:
         """For the offline migration being checked: the old key of each new key, by its digest."""
         self.job_arguments: set[int] = set()
         """For the offline migration being checked: the hashes of the values in pending jobs."""
-        self.snapshots: dict[tuple[int, str], Slot] = {}
-        """The slots that backfills read, by the number of the migration and their names in it."""
-        self.draws: dict[object, Value] = {}
-        """The random values and times that a backfill has used in the current step."""
-        self.left_empty: dict[str, None] = {}
-        """Some fields that a repeated backfill has not filled, for the log."""
         self.announced = 0
         self._verified = 0
         """The `Fence.started` for which the stored history is known to match this program."""
@@ -237,7 +237,7 @@ class CellMigrations:
         progress = None if entry is None else MigrationProgress(**entry.value)
         records = self.converter.types.spec.types.records
         known_fields = {
-            decl.table: [field.stored for field in records[decl.declared.row.name].fields]
+            decl.table: [member.stored for member in records[decl.declared.row.name].fields]
             for decl in self.cell.soma_slots.values()
             if decl.declared.row.name in records
         }
@@ -323,6 +323,19 @@ class CellMigrations:
         written = written or self.cell.app.engine.clock()
         ttl = None if rules.ttl is None else max(rules.ttl, rules.retain or 0)
         return TableEntry(value, written, 0 if ttl is None else written + ttl)
+
+
+def _migratable_slots(cell: Cell) -> dict[str, Slot]:
+    """Return the persistent slots of a cell, without the local ones of a replicated cell."""
+    is_replicated = cell.soma_scale is not None or any(
+        getattr(cell, decl.attribute).table.remote for decl in cell.soma_slots.values()
+    )
+    slots = {}
+    for name, decl in cell.soma_slots.items():
+        bound = getattr(cell, decl.attribute)
+        if bound.rules.persistent and (decl.shared or not is_replicated):
+            slots[name] = bound.local if decl.shared else bound
+    return slots
 
 
 def storage_problem(table: TableHandle, row: Value) -> str:

@@ -426,7 +426,7 @@ class CellRunner:
         known_done = None if self._fence is None else self._fence.done
         verdict = await self._validate_rules(may_start)
         await self._build_indexes()
-        self._cell.draws.clear()
+        self._cell.backfills.draws.clear()
         with self._step_scope():
             state = await self._commit(size, partial(self._step, may_start, known_done, verdict))
         self._observe(*state)
@@ -437,7 +437,7 @@ class CellRunner:
     async def _build_indexes(self) -> None:
         """Complete the indexes before a backfill, which would otherwise scan for each row."""
         next_number = self.done + 1
-        snapshots = self._cell.snapshots.items()
+        snapshots = self._cell.backfills.snapshots.items()
         is_needed = any(slot.indexes for (number, _), slot in snapshots if number == next_number)
         if self._has_indexes or not is_needed:
             return
@@ -536,7 +536,7 @@ class CellRunner:
         self._unvalidated = min(self._unvalidated, fence.done)
 
     def _report_end(self, title: str) -> None:
-        if left_empty := self._cell.left_empty:
+        if left_empty := self._cell.backfills.left_empty:
             self._log(
                 f"warning: {title} has run again after a rollback, and has not filled fields that"
                 f" this version had stored as (), such as {', '.join(left_empty)}"
