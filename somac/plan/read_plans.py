@@ -6,7 +6,7 @@ from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ..frontend.program import LIVE_KINDS, Program
-from ..resolve.annotations.scale_settings import has_shards, is_shared
+from ..resolve.annotations.scale_settings import is_shared
 from ..resolve.code.bodies import Body
 from ..resolve.code.jobs import is_outside
 from .pipelines import pipelines_of
@@ -59,8 +59,6 @@ def _obstacle(program: Program, body: Body) -> str:
         return "it streams its rows"
     if is_outside(body) or (body.handler and "record" in body.handler.annotations):
         return f"it is marked [{'outside' if is_outside(body) else 'record'}]"
-    if has_shards(program):
-        return "the program has `shard`, and a statement reads one database"
     for slot in (read.slot for read, _ in effects.reached(body, READING)):
         if slot and any(prop.name == "evict" for prop in slot[1].properties):
             return f"'{slot[1].name}' has `evict`, so a read may have to be recorded"

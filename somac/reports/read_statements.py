@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..resolve.access.tenants import tenant_code
+from ..resolve.annotations.scale_settings import has_shards
 
 
 class StatementVerdict(NamedTuple):
@@ -20,12 +21,14 @@ class StatementVerdict(NamedTuple):
     name: str
     reason: str
     obstacle: str
+    is_sharded: bool = False
 
     def __str__(self) -> str:
         if self.reason:
             return f"{self.name} reads step by step, because {self.reason}"
         but = self.obstacle and f", but is not straight-line code, because {self.obstacle}"
-        return f"{self.name} reads in one statement{but}"
+        condition = " if its arguments select one shard for all rows" if self.is_sharded else ""
+        return f"{self.name} reads in one statement{condition}{but}"
 
     def as_json(self) -> dict[str, object]:
         return {
@@ -48,4 +51,4 @@ def statement_verdicts(program: Program) -> Iterator[StatementVerdict]:
             continue
         reason, obstacle = (plan, "") if isinstance(plan, str) else ("", code.obstacle(routine))
         name = f"{routine.cell.name}.{routine.name}"
-        yield StatementVerdict(routine.handler.span, name, reason, obstacle)
+        yield StatementVerdict(routine.handler.span, name, reason, obstacle, has_shards(program))

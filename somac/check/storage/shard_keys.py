@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import NamedTuple
 
-from somart.core.model.query import Comparison, key_columns
+from somart.core.model.query import Comparison, is_shard_column
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
@@ -22,6 +22,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import Resolution
 from ...resolve.code.scopes import Var
+from ...resolve.stored.shard_fields import shard_fields
 from ...typecheck import infer
 
 
@@ -103,7 +104,7 @@ class BodyTerms:
         self._copied = {var for scope in self._scopes.functions.values() for var in scope.copies}
         self._visit()
         self.prefixes = self._prefixes()
-        """The first component to which each read of `keys` is limited, by the id of its node."""
+        """The first component to which each read of a slot is limited, by the id of its node."""
 
     def is_repeated(self, node: n.Node) -> bool:
         """Return whether `node` may run more than once per call."""
@@ -168,16 +169,21 @@ class BodyTerms:
         return None
 
     def _prefixes(self) -> Mapping[int, n.Node]:
-        """Find the reads that start with `k[0] == w`. Any other `w` may fall back to a scan."""
+        """Find the reads that start with `k[0] == w`, or with the same for a shard field.
+
+        A `w` that is not a variable or a constant may fall back to a scan.
+        """
         found = {}
         pipelines = pipelines_of(self._resolution.program)
         for read, stage in pipelines.of(self._body).applied_stages():
             source, first = pipelines.code.source(self._body, read), conjuncts(stage.condition)[0]
             types = tuple_key(source.slot[1]) if source else ()
             if (
-                types
+                source
+                and types
                 and isinstance(first, Comparison)
-                and first[:2] == (key_columns(types)[0], "==")
+                and first.op == "=="
+                and is_shard_column(first.column, shard_fields(*source.slot))
             ):
                 body, value, bound = first.operand
                 plain = isinstance(value, n.Name | n.Int) or literal_string(value)
@@ -192,7 +198,7 @@ class BodyTerms:
         def terms(*nodes: n.Node) -> tuple[Term, ...]:
             return tuple(self.term(one, depth) for one in nodes)
 
-        if id(node) in self.prefixes:
+        if id(node) in self.prefixes and getattr(node, "name", "") == "keys":
             return Term("list", "[{}]", (_tuple((*terms(self.prefixes[id(node)]), VARYING)),))
         if isinstance(node, n.Field | n.Method) and self._resolution.slot(self._body, node.target):
             return None

@@ -34,6 +34,7 @@ from ...plan.program_plans import plans_of
 from ...plan.references import further_columns
 from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
 from ...resolve.stored.meaning import condition_digest
+from ...resolve.stored.shard_fields import shard_field
 from ...resolve.stored.stored_names import stored_names
 from ..analysis import type_inference as k
 from ..descriptions.policies import policy_specs
@@ -69,12 +70,17 @@ class RuleLowering:
     def _rules(self) -> Iterator[RuleSpec]:
         for rule in sections(self._cell, n.DataRule):
             if routine := self._routine(rule.value):
-                found = rule_parts(self._program, routine.source)
-                parts = tuple(self._part(routine, one, rule.enforced) for one in found)
+                # Queries rely on a shard field, also in a program that nobody has verified.
+                field = shard_field(self._cell, rule)
+                enforced = rule.enforced or field is not None
+                conditions = rule_parts(self._program, routine.source)
+                parts = tuple(self._part(routine, part, enforced) for part in conditions)
                 kind = _kind_of(rule)
-                spec = RuleSpec(kind, rule.name, self._digest(routine), parts, rule.enforced)
+                spec = RuleSpec(kind, rule.name, self._digest(routine), parts, enforced)
                 yield spec._replace(
-                    cascades=CASCADE in rule.annotations, sets_null=SET_NULL in rule.annotations
+                    cascades=CASCADE in rule.annotations,
+                    sets_null=SET_NULL in rule.annotations,
+                    shard_field=field.name if field else "",
                 )
 
     def _invariants(self) -> Iterator[RuleSpec]:

@@ -6,7 +6,7 @@ describe a pipeline in these terms, the one to plan it and the other to find tha
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import reduce
 from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
@@ -353,6 +353,13 @@ def is_searched(column: str) -> bool:
 
 def is_untyped(column: str) -> bool:
     return column.endswith(":Any")
+
+
+def is_shard_column(column: str, shard_fields: Collection[str]) -> bool:
+    """Return whether a column is the first component of a tuple key, or a field that equals it."""
+    name, _, declared = column.removesuffix(" desc").rpartition(":")
+    is_field = name.startswith(".") and name[1:] in shard_fields
+    return declared in ("Int", "String") and (is_field or name == "|key(0)")
 
 
 def key_columns(components: Sequence[str]) -> Columns:

@@ -61,7 +61,8 @@ class RulePart(NamedTuple):
 class RuleSpec(NamedTuple):
     """The conjunction of `parts`. An error satisfies it only if it is `lenient`.
 
-    An invariant has the tables of its memory block as `slots`.
+    An invariant has the tables of its memory block as `slots`. A rule with a `shard_field` says
+    that this field equals the first component of the key, in each row of its sharded slot.
     """
 
     kind: str
@@ -73,6 +74,7 @@ class RuleSpec(NamedTuple):
     lenient: bool = False
     slots: tuple[str, ...] = ()
     sets_null: bool = False
+    shard_field: str = ""
 
     @property
     def referring_path(self) -> list[str]:

@@ -69,6 +69,7 @@ class Rules(LoopExtension):
         self.invariants: dict[TableHandle, list[tuple[Constraint, Condition]]] = {}
         """The parts of the invariants that apply to each slot."""
         self._unique: list[Constraint] = []
+        self._shard_fields: dict[str, dict[str, Constraint]] = {}
         self.types: dict[Constraint, SlotSpec] = {}
         """The slots whose row types have constraints."""
         self._by_type: dict[TypeName, list[Constraint]] = {}
@@ -122,6 +123,9 @@ class Rules(LoopExtension):
         if rule.kind != INVARIANT:
             checked = self.at_commit if rule.enforced else self._unenforced
             checked += [(constraint, part) for part in parts]
+        if rule.shard_field:
+            fields = self._shard_fields.setdefault(constraint.tables[0].name, {})
+            fields[rule.shard_field] = constraint
         if rule.cascades or rule.sets_null:
             self._cascades, (child, parent) = self._cascades or Cascades(), parts[0].tables
             self._cascades.add(child[0], parent[0], rule)
@@ -241,6 +245,11 @@ class Rules(LoopExtension):
         for constraint in (one for one in self.constraints if not one.enforced or one in skipped):
             transaction.write(self.table_of(constraint), constraint.digest, None)
             self.status.pop(constraint, None)
+
+    def shard_fields(self, table: str) -> list[str]:
+        """Return the fields that equal a table's shard key, once its stored rows are validated."""
+        rules = self._shard_fields.get(table, {}).items()
+        return [field for field, rule in rules if self.status.get(rule, Status()).is_valid]
 
     def table_of(self, constraint: Constraint) -> TableHandle:
         """Return the table of a constraint's status, which nodes share if they share its rows."""

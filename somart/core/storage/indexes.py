@@ -81,6 +81,7 @@ class IndexColumn:
 
     def __init__(self, spec: Column, number: int, room: int) -> None:
         self.spec = spec
+        self.text = str(spec)
         self.shift = number * FLAG_BITS
         self.room = limits.INDEX_KEY_BYTES if spec.has(STATE) else room
         self.descending = spec.descending

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -51,6 +51,8 @@ class Databases:
         self.shards = {FIRST: self.first}
         self.urls = list(url.all)
         self.positions = Positions(self._reachable_members, notify)
+        self.shard_fields: Callable[[str], Collection[str]] = lambda _table: ()
+        """Returns the fields that are known to equal the shard key in all rows of a table."""
         self._url = url
         self._joinable: list[str] = []
         """The identities of the joining databases that this process has just reached."""

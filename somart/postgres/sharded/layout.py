@@ -6,22 +6,24 @@ The hash, the ring and the form of `Placement.value` are a stored format.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Any
 
 from ...core.backends.placement import IN_FIRST, REFERENCE, SHARDED
+from ...core.model.query import EQUAL, is_shard_column
 from ...core.node.database_url import FIRST
 from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import segment_of
+from ...core.storage.index_ranges import IndexRange
 from ...core.storage.interface import KeyRange
 from ...core.storage.rows import Key
 from ...core.txn.machines.arrivals import entity_of
 from ...core.txn.machines.entity_state_machine import SINCE
 from ...core.txn.outbox.job_outbox import ATTEMPTS, OUTBOX
 from ...core.values.slot_keys import unescaped
-from ...core.values.tuple_keys import first_component
+from ...core.values.tuple_keys import encode_key, first_component, fits
 
 Names = tuple[str, ...]
 
@@ -53,11 +55,23 @@ def _segment(table: str, key: str) -> int | None:
 
 def key_of_range(wanted: KeyRange) -> str | None:
     """Return a key that is placed like all keys of a range, if they share a first component."""
+    if wanted.among:
+        return min(wanted.among) if len(set(map(shard_key, wanted.among))) == 1 else None
     after, before = wanted.after, wanted.before
     if not (isinstance(after, str) and isinstance(before, str)):
         return None
     first = first_component(after)
     return after if first is not None and before <= f"{first[0]}!" else None
+
+
+def key_of_entries(wanted: IndexRange, shard_fields: Collection[str]) -> str | None:
+    """Return a key that is placed like all rows in a range of an index, if it fixes that."""
+    for number, op, value in wanted.conditions:
+        if op == EQUAL and number < wanted.fixed:
+            column = wanted.index.columns[number]
+            if is_shard_column(column.text, shard_fields) and fits(value, column.spec.type):
+                return encode_key([value])
+    return None
 
 
 def in_order(*groups: Names) -> Names:

@@ -30,6 +30,7 @@ from ..store.connections.connection import (
     BEGIN,
     COMMIT,
     GUARD,
+    Blocking,
     Connection,
     DatabaseError,
     Pool,
@@ -74,6 +75,22 @@ and {GUARD} order by key limit {limits.POSTGRES_FEED_ROWS}"""
 _FORGET = f"""delete from soma.rows where ctid = any(array(
     select ctid from soma.rows where table_id = {_TABLE} and key = any($1::bytea[])
         and value <> '' for update skip locked))"""
+_SETTLED_PLACEMENT = """select version from soma.rows where table_id = {table} and key = '{key}'
+and case when exists (
+    select from pg_prepared_xact()
+    where dbid = (select oid from pg_database where datname = current_database())
+) then false else not exists (
+    select from (
+        select txid_snapshot_xip(txid_current_snapshot()) union all
+        select generate_series(first, first + age((first & 4294967295)::text::xid) - 1)
+        from txid_snapshot_xmax(txid_current_snapshot()) first
+    ) unseen(id) where txid_status(id) = 'committed'
+) end"""
+"""The placement's number, if no transaction was prepared at the time of the statement's snapshot.
+
+Another database may show such a transaction already. It is still prepared, or has ended since the
+snapshot. The server cannot tell whether a finished one was prepared, so any such commit counts.
+"""
 _DECISION_RULES = SlotRules(persistent=True, ttl=limits.SHARD_ABORT_MS, transient=True)
 
 
@@ -95,6 +112,12 @@ class Shard(Database):
         self.placement_row = self.tables[PLACEMENT], PLACEMENT_KEY
         self.guards.append(self.placement_row)
         self.snapshots.pause = partial(paused_commits, [self])
+
+    def open(self, connection: Blocking) -> None:
+        super().open(connection)
+        self.statements.placement_query = _SETTLED_PLACEMENT.format(
+            table=self.tables[PLACEMENT].id, key=PLACEMENT_KEY
+        )
 
     @property
     def problem(self) -> str:

@@ -23,7 +23,7 @@ from ..store.cached.cached_read import CachedRead
 from ..store.cached.ranges import PageRead
 from ..store.layout.table import PostgresTable, RowId, in_table
 from ..store.reads.reader import NodeTable, PostgresPreview, PostgresReader
-from .layout import Names, in_order, key_of_range
+from .layout import Names, in_order, key_of_entries, key_of_range
 from .table import ShardedTable
 
 if TYPE_CHECKING:
@@ -103,6 +103,11 @@ class ShardedReader:
         for name in anchored:
             self.anchors[name] = None
         return names
+
+    def _key_of_entries(self, table: ShardedTable, wanted: IndexRange) -> str | None:
+        if wanted.intersects_links:  # it also depends on the entries of other values
+            return None
+        return key_of_entries(wanted, self._databases.shard_fields(table.name))
 
     def expect(self, table: ShardedNodeTable, where: Key | KeyRange) -> None:
         """Note the rows that will be used next, so that reference tables are read beside them."""
@@ -235,7 +240,7 @@ class ShardedReader:
     def assume_absent(self, table: ShardedNodeTable, where: Key | IndexRange) -> None:
         """See `Transaction.assume_absent`."""
         if isinstance(table, ShardedTable) and self._assumes:
-            key = None if isinstance(where, IndexRange) else where
+            key = self._key_of_entries(table, where) if isinstance(where, IndexRange) else where
             for name in self._sources(table, key, lazily=True):
                 self.part(name).assume_absent(table.parts[name], where)
 
@@ -299,7 +304,8 @@ class ShardedReader:
     def read_index(self, table: ShardedNodeTable, wanted: IndexRange) -> IndexPage:
         if not isinstance(table, ShardedTable):
             return self.own.read_index(table, wanted)
-        machine, names = wanted.machine, self._sources(table, None)
+        machine = wanted.machine
+        names = self._sources(table, self._key_of_entries(table, wanted))
         if machine is not None and not self._is_beside(machine, table):
             raise IndexUnusable
 

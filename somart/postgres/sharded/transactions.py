@@ -22,6 +22,7 @@ from ..store.transactions import (
     writes_of,
 )
 from .layout import in_order
+from .statement_reader import ShardStatementReader
 from .table import ShardedTable
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ class ShardedTransactions:
         has_writes = any(writes.values())
         if not (has_writes or local_writes or any(part.uses for part in reader.parts.values())):
             return self.confirm(reader)
+        if isinstance(reader, ShardStatementReader):  # it has recorded no reads
+            reader.abandon()
         members = self._members(reader, node.check_local(reader.local, local_writes), writes)
         if not members:
             return node.local.commit(LocalCommit(reader.local, local_writes))
@@ -112,6 +115,8 @@ class ShardedTransactions:
         node = self._node
         if (outage := reader.outage) is not None:
             return node.failed_ticket(outage)
+        if isinstance(reader, ShardStatementReader):
+            reader.statement.confirm(may_be_torn(node, reader.statement))
         local_ticket = node.check_local(reader.local, {})
         if reader.plan is None or self._is_snapshot(reader):
             return local_ticket

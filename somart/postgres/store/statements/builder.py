@@ -57,7 +57,7 @@ class StatementBuilder:
         self._logs: set[int] = set()
         """The queries whose keys are those of a log."""
 
-    def forms(self, guard: str) -> Forms | None:
+    def forms(self, guard: str, placement: str = "") -> Forms | None:
         """Return the statement, or None if the call reads nothing in the database."""
         for at, term in enumerate(self._terms):
             if term.op in r.READS and self._may(term.inputs[0], self._root, lookup=True):
@@ -68,7 +68,7 @@ class StatementBuilder:
         output, common = self._root.output(), frozenset(self._root.common)
         if output is None and not common:
             return None
-        return Forms(output or _NO_OUTPUT, self.parameters.types, common, guard)
+        return Forms(output or _NO_OUTPUT, self.parameters.types, common, guard, placement)
 
     def _fetch_revocation(self, at: int) -> None:
         key = self.parameters.add((REVOCATIONS, at), lambda call: call.sessions[at].encode())
@@ -237,8 +237,8 @@ class StatementBuilder:
         slot = getattr(cell, decl.attribute)
         slot = slot.local if decl.shared else slot
         self._fetch_fence(path)
-        table = slot.log if log else slot.table
-        return BoundSlot(slot, table, decl.declared) if isinstance(table, PostgresTable) else None
+        table = self._tables.get((slot.log if log else slot.table).name)
+        return None if table is None else BoundSlot(slot, table, decl.declared)
 
     def _lookup(self, at: int, scope: Scope) -> Sql:
         op, (path, name), (guard, *keys) = self._terms[at]
@@ -273,7 +273,7 @@ class StatementBuilder:
         machine = next(
             one for one in self._app.cells[path].soma_bound if name in ("", one.decl.name)
         )
-        if not isinstance(table := machine.table, PostgresTable):
+        if (table := self._tables.get(machine.table.name)) is None:
             return NULL
         self._fetch_fence(path)
         state = value_of(fetch_row(scope, table, key))

@@ -31,8 +31,9 @@ class Facts:
     `groups` has the matches of a range by their form.
     `totals` has the fold of a range, by its ends, its prefix and its ranking.
     `flags` has the type flags of the indexes that are complete and have no pending rows.
+    `placement` is the number of a shard's placement, unless a commit may be half visible.
 
-    The fences and flags are those of an `earlier` result from the same snapshot.
+    The fences, flags and placement are those of an `earlier` result from the same snapshot.
     """
 
     def __init__(self, earlier: Facts | None = None) -> None:
@@ -40,6 +41,7 @@ class Facts:
             earlier.fences if earlier else {}
         )
         self.flags: dict[Subject, int] = earlier.flags if earlier else {}
+        self.placement: int | None = earlier.placement if earlier else None
         self.rows: dict[PostgresTable, dict[bytes, bytes]] = defaultdict(dict)
         self.presence: dict[PostgresTable, dict[bytes, bytes]] = defaultdict(dict)
         self.has_untyped_rows = False

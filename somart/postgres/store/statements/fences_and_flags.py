@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from functools import lru_cache, partial
+from typing import Any
 
 from ....core.model.migration_spec import FENCE
 from ....core.storage.indexes import MARKER, flags_of
@@ -54,9 +55,12 @@ class CommonFacts:
             byteas([table.index_id(index.text) for table, index in self._indexes]).packed,
         ]
 
-    def received(self, columns: Sequence[bytes], decoded: FenceDecoder) -> Facts:
-        """Return the facts in the `common_columns`."""
-        facts, (rows, results) = Facts(), map(unpacked, columns)
+    def received(self, columns: Sequence[Any], decoded: FenceDecoder) -> Facts:
+        """Return the facts in the `common_columns`, and on a shard in one more."""
+        facts = Facts()
+        rows, results = map(unpacked, columns[:2])
+        if columns[2:]:
+            facts.placement = columns[2]
         for table, row in zip(self._fenced, rows, strict=True):
             facts.fences[table] = partial(decoded, table, row)
         for subject, result in zip(self._indexes, results, strict=True):

@@ -74,7 +74,7 @@ class Variant:
         self._reach = min(4 * self._reach, _MOST_REACH)
 
 
-class _Handler:
+class PlannedHandler:
     def __init__(
         self, app: Any, grows: bool, plan: Callable[[], r.Terms] | str, builtins: Mapping[str, Any]
     ) -> None:
@@ -95,7 +95,9 @@ class HandlerStatements:
         self._pool, self._tables, self._node, self._fetcher = pool, tables, node, fetcher
         self._sender = Sender(pool)
         self.app: Host | None = None
-        self._handlers: dict[Hashable, _Handler | None] = {}
+        self.placement_query = ""
+        """On a shard, the query for `Facts.placement`."""
+        self._handlers: dict[Hashable, PlannedHandler | None] = {}
         self._notify: Callable[[str], None] = lambda _line: None
         self._reported: set[str] = set()
 
@@ -103,7 +105,8 @@ class HandlerStatements:
         self._notify = notify
         self._sender.start(nursery)
 
-    def _handler(self, plan: RunPlan) -> _Handler | None:
+    def handler(self, plan: RunPlan) -> PlannedHandler | None:
+        """Return the handler of a call if it has a read plan."""
         if self.app is None or not plan.read_only or not isinstance(name := plan.name, tuple):
             return None
         if name not in self._handlers:
@@ -111,17 +114,17 @@ class HandlerStatements:
             info = cell.soma_handlers.get(name[1]) if cell else None
             planned = info.read_plan if info else None
             self._handlers[name] = (
-                _Handler(self.app, info.grows, *planned) if info and planned else None
+                PlannedHandler(self.app, info.grows, *planned) if info and planned else None
             )
         return self._handlers[name]
 
-    def _variant(self, handler: _Handler, call: Call) -> Variant | None:
+    def _variant(self, handler: PlannedHandler, call: Call) -> Variant | None:
         outcomes = len(call.sessions), *[not call.values[at] for at in handler.given.tests]
         if outcomes not in handler.variants and len(handler.variants) < _MOST_VARIANTS:
             assert self.app is not None
             builder = StatementBuilder(self.app, self._tables, handler.terms, call)
             try:
-                forms = builder.forms(self._pool.guard)
+                forms = builder.forms(self._pool.guard, self.placement_query)
             except IndexUnusable:
                 forms = None
             except Exception as error:  # a statement only saves time, so the call must not fail
@@ -142,7 +145,7 @@ class HandlerStatements:
         then: Callable[[Fetched], None],
     ) -> bool:
         """Send the statement of a call, or return False if it has none."""
-        if (handler := self._handler(plan)) is None:
+        if (handler := self.handler(plan)) is None:
             return False
         sessions = CURRENT_SESSIONS.get() if REVOCATIONS in self._tables else ()
         keys = revocation_keys(sessions[0]) if sessions else ()

@@ -50,6 +50,7 @@ class StatementReader(PostgresReader):
         self._facts, self._on_miss = facts, on_miss
         self._decoded: dict[tuple[PostgresTable, Key], TableEntry] = {}
         self._is_abandoned = False
+        self.placement = facts.placement
 
     def abandon(self) -> NoReturn:
         """Raise Unplanned. The run cannot commit, even if something catches that."""

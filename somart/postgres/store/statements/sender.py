@@ -85,10 +85,16 @@ class Forms:
 
     The first has more parameters: those of `CommonFacts`, and one that has it check the `guard`
     unless it is null. `common` has the subjects of the common facts that the output needs.
+    On a shard, the first also evaluates the query for `Facts.placement`.
     """
 
     def __init__(
-        self, output: Output, types: Sequence[str], common: frozenset[Subject], guard: str
+        self,
+        output: Output,
+        types: Sequence[str],
+        common: frozenset[Subject],
+        guard: str,
+        placement: str,
     ) -> None:
         (column,), self.receive, self.common = output.columns, output.receive, common
         self.further = Prepared(f"select {column}, {ELAPSED}", types)
@@ -96,6 +102,8 @@ class Forms:
         *names, checks = (f"${number}" for number, _ in enumerate(more, len(types) + 1))
         columns = ",\n".join((column, ELAPSED, *common_columns(*names)))
         check = f"{guard or 'true'} and soma.require_primary() is not null"
+        if placement:  # as a source, it runs before anything else
+            columns += f", placement from (select ({placement}) offset 0) shard(placement)"
         sql = f"select {columns}\nwhere case when {checks} is null then true else {check} end"
         self.first = Prepared(sql, (*types, *more))
 
