@@ -959,6 +959,9 @@ POSTGRES_SNAPSHOT_WAIT_SECONDS = 1.5
 """How long a read-only call waits for a snapshot before it runs without one."""
 POSTGRES_CACHED_PAGE_ROWS = 1_000
 """The longest range that is cached. Longer ones would displace the rows that are used often."""
+POSTGRES_HINTED_PEERS = 2
+"""With more peers, a node sends no hints: each peer pays for all of them, and uses ever fewer."""
+
 POSTGRES_HINT_BYTES = 256 * 1024
 """The largest hint about a batch. The other nodes learn of larger batches by validation."""
 POSTGRES_CONTENDED_SECONDS = 5.0

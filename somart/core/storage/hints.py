@@ -5,10 +5,12 @@ from __future__ import annotations
 import operator
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ..base import limits
 from ..errors import SomaError
+from .fetching import gather
 from .interface import HintSource, KeyRange, NotFetched, Reader, TableHandle
 from .rows import Item, Key, TableEntry
 
@@ -61,18 +63,11 @@ async def read_changed(
 
 
 async def _prefetched(store: HintSource, table: TableHandle, keys: Sequence[Key]) -> Reader:
-    """Return a reader that has fetched keys concurrently. Reading one reports its error."""
-    import trio
-
+    """Return a reader that has fetched keys together. Reading one reports its error."""
     reader = store.hints()
-
-    async def fetch(key: Key) -> None:
-        with suppress(SomaError):
-            await _read(reader, operator.methodcaller("get", table, key))
-
-    async with trio.open_nursery() as nursery:
-        for key in keys:
-            nursery.start_soon(fetch, key)
+    reads = [partial(reader.get, table, key) for key in keys]
+    with suppress(SomaError):
+        await _read(reader, lambda _: gather(reads))
     return reader
 
 

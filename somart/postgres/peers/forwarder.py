@@ -1,4 +1,4 @@
-"""Sends contended calls to their owners on the hash ring, and commit hints to all peers."""
+"""Sends contended calls to their owners on the hash ring, and commit hints to a few peers."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from ...core.base import limits
 from ...core.base.metrics import GAUGE, MetricFamily, MetricSample, counter_by
 from ...core.context.call_context import CallContext
 from ...core.executor.transaction_loop import Body, Withdrawn
@@ -174,7 +175,8 @@ class Forwarder:
         self._owners = {peer.name: one for one, peer in links if peer.contact.build == self._build}
         self._owners.pop(me, None)
         self._ring = HashRing([me, *self._owners])
-        self._hints.on_commit = (lambda hint: self._broadcast(Hint(hint))) if links else None
+        has_few = 0 < len(links) <= limits.POSTGRES_HINTED_PEERS
+        self._hints.on_commit = (lambda hint: self._broadcast(Hint(hint))) if has_few else None
 
     def _broadcast(self, message: Hot | Hint) -> None:
         for outgoing in self._links:

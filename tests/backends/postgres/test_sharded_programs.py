@@ -12,6 +12,7 @@ from somac.cli import run_command
 from somac.load import load_text
 from somart.core.txn.cell import Cell
 from somart.postgres.sharded.reader import ShardedReader
+from somart.postgres.sharded.statement_reader import ShardStatementReader
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.compiler.check.shard_programs import SHARDED
 from tests.support.nodes import ServedNode
@@ -28,6 +29,10 @@ def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypa
     del verdicts["several_job"]  # it spans shards only as a job
     part, used, most = ShardedReader.part, set(), {}
     monkeypatch.setattr(ShardedReader, "part", lambda *args: used.add(args[1]) or part(*args))
+    begin = ShardStatementReader.__init__
+    monkeypatch.setattr(
+        ShardStatementReader, "__init__", lambda *args: used.add(args[-1]) or begin(*args)
+    )
 
     def draw(cell, next_id=Cell.next_id):  # any copy may serve the floor, as for a reference
         before = set(used)

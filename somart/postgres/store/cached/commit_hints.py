@@ -52,7 +52,7 @@ class CommitHints:
                 [(key, change.old, change.new) for key, change in one.by_key.items()],
             )
             for one in log.all_changes()
-            if one.index.table.name != "#receipts"
+            if _is_announced(one.index)
         ]
         try:
             message = msgspec.msgpack.encode((database, rows, indexes))
@@ -84,6 +84,11 @@ class CommitHints:
             index.markers |= set(markers)
         self._cache.ranges.apply(index, changes, is_own=False)
         self._cache.shrink()
+
+
+def _is_announced(cached: CachedIndex) -> bool:
+    """A row can have hundreds of items, such as words, and searches do not use the cache."""
+    return cached.table.name != "#receipts" and not (cached.index and cached.index.has_items)
 
 
 def _fits(index: CachedIndex, key: str | int, positions: list[bytes]) -> bool:
