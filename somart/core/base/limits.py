@@ -618,6 +618,9 @@ STEAL_STEPS = 4
 exceeds the time in which an idle node on PostgreSQL hears of the job.
 """
 
+JOB_DEFERRAL_SECONDS = 2.0
+"""How long a node leaves a job unread if at least two others are offered it earlier."""
+
 KEY_TURN_MS = 1_000
 """How long one node starts the jobs of a concurrency key, before the next node does."""
 

@@ -80,6 +80,13 @@ class AttemptLedger:
         elif str(key)[0] in (ATTEMPT, RUNNER, RETRY):
             self._changed[key] = None
 
+    def attempted_job(self, key: Key) -> JobRef | None:
+        """Return the job whose attempt has this key, if it is that of an attempt."""
+        kind, _, rest = str(key).partition(" ")
+        name, _, job = rest.partition(" ")
+        is_attempt = kind == ATTEMPT and name in self._outboxes
+        return JobRef(self._outboxes[name], job) if is_attempt else None
+
     async def update(self) -> None:
         """Read the rows that have changed. Raises SomaError."""
         if self._outdated:

@@ -20,11 +20,13 @@ from ..storage.hints import Pacer, yield_to_requests
 from ..txn.outbox.job_outbox import ATTEMPT, WITHDRAWN
 from ..txn.outbox.ledger_records import AttemptRecord
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
+from .deferred_jobs import DeferredJobs
 from .due_queue import JobQueue
 from .job_claims import Behind, Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerMaintenance
 from .outbox_feed import JobRef, OutboxFeed
+from .runner_lease import monotonic
 from .running_job import RunningJob, recover_job
 from .wait_sweep import WaitSweep
 
@@ -78,6 +80,8 @@ class JobDispatcher:
         self._running: dict[JobRef, RunningJob] = {}
         self._cancelled: set[JobRef] = set()
         """The jobs that were cancelled while they were being claimed."""
+        self._deferred: DeferredJobs | None = None
+        """Set by `run`, since a virtual clock would not wait for them."""
         self._numbers = count(1)
         self._duties: set[object] = set()
         self._failing: dict[TableHandle, str] = {}
@@ -114,9 +118,23 @@ class JobDispatcher:
     def watch(self) -> None:
         """Subscribe to changes of the outboxes, the attempts and the paused queues."""
         for table in (*self._feeds, *self._maintenances):
-            self._app.engine.watch(table, self._on_row_change)
+            self._app.engine.watch(table, self._on_commit)
         self._app.operator_actions.on_change.append(self._search_again)
         self._app.continued_runs.on_change = self._search_again
+
+    def _on_commit(self, table: TableHandle, key: Key | None) -> None:
+        ref = None
+        if key is not None and table.remote:
+            keeper = self._maintenances.get(table)
+            ref = keeper.ledger.attempted_job(key) if keeper else JobRef(table, key)
+        if ref is None or self._deferred is None or not self._may_defer(ref):
+            self._on_row_change(table, key)
+        elif self._deferred.add(ref, monotonic()):
+            self._wake()
+
+    def _may_defer(self, ref: JobRef) -> bool:
+        is_known = ref in self._queue.running or ref in self._queue.queued() or ref in self
+        return not is_known and self._outboxes[ref.table].is_left_to_others(ref)
 
     def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
         if table in self._maintenances:
@@ -179,6 +197,9 @@ class JobDispatcher:
         if now < self._last_update - limits.CLOCK_BACK_MS or view != self._view:
             self._search_again()
         self._last_update, self._view = now, view
+        if self._deferred is not None:
+            for ref in self._deferred.take(monotonic()):  # the job is read after its attempt
+                self._ledger_of(ref).changed(AttemptLedger.key_of(ATTEMPT, ref))
         for table, maintenance in self._maintenances.items():
             maintenance.lease.state = state
             await self._read(table, maintenance.ledger.update)
@@ -220,6 +241,7 @@ class JobDispatcher:
         import trio
 
         self.watch()
+        self._deferred = DeferredJobs()
         self._stop_requested = trio.Event()
         async with trio.open_nursery() as nursery:
             updated = trio.lowlevel.ParkingLot()
@@ -303,6 +325,8 @@ class JobDispatcher:
         longest = limits.CLOCK_SECONDS if self._job_owner is None else limits.JOB_DUTY_SECONDS
         if self._failing:
             longest = min(longest, limits.CALL_RETRY_SECONDS)
+        if self._deferred is not None:
+            longest = min(longest, max(self._deferred.next_due - monotonic(), 0))
         due = self._queue.next_wakeup()
         if due is None:
             return longest

@@ -124,6 +124,13 @@ class OutboxSelection:
         self._paused: dict[str, bool] = {}
         self._missing: dict[Hashable, str] = {}
         self._has_warned_of_order = False
+        self._has_limited_jobs = False
+
+    def is_left_to_others(self, ref: JobRef) -> bool:
+        """Return whether two other nodes are offered a job earlier, judging by its key alone."""
+        if not self.table.remote or self._has_limited_jobs:  # those go by their concurrency key
+            return False
+        return self.maintenance.monitor.delay_of(ref) > limits.STEAL_MS
 
     def warn_of_order(self) -> None:
         """Log, once, that there are too many jobs to check their order without an index."""
@@ -148,10 +155,12 @@ class OutboxSelection:
                 self.maintenance.finished_elsewhere[ref] = None
             return None
         try:
-            return merged(decode_job(entry.value), retry)
+            job = merged(decode_job(entry.value), retry)
         except SomaError as error:
             self.log(f"[later] {ref.key}: {error}")
             return None
+        self._has_limited_jobs |= job.is_limited
+        return job
 
     async def runs_here(self, job: Job) -> bool:
         """Return whether this node may claim a job, as far as it knows."""

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .outbox_feed import JobRef
 
 
-def _monotonic() -> float:
+def monotonic() -> float:
     import trio
 
     return trio.current_time()
@@ -46,12 +46,12 @@ class RunnerLease:
     @property
     def is_valid(self) -> bool:
         """Whether no other node can have taken over this runner's attempts since its renewal."""
-        return _monotonic() < self._renewed + (limits.LEASE_MS - limits.LEASE_MARGIN_MS) / 1000
+        return monotonic() < self._renewed + (limits.LEASE_MS - limits.LEASE_MARGIN_MS) / 1000
 
     @property
     def is_aging(self) -> bool:
         """Whether a runner with attempts should renew its lease."""
-        return _monotonic() >= self._renewed + limits.HEARTBEAT_MS / 1000
+        return monotonic() >= self._renewed + limits.HEARTBEAT_MS / 1000
 
     @property
     def is_misstated(self) -> bool:
@@ -64,7 +64,7 @@ class RunnerLease:
         """Renew the lease in the current transaction. Pass the result to `confirm` afterwards."""
         self._beats += 1
         self._ledger.put_runner(self.id, RunnerRecord(self._app.node, self.state, self._beats))
-        return _monotonic()
+        return monotonic()
 
     def confirm(self, written: float) -> None:
         """Note that a renewal has committed."""
@@ -90,7 +90,7 @@ class RunnerMonitor:
     def on_runner(self, runner: str) -> bool:
         """Note that a runner's row has changed. Return whether the sharing of jobs has."""
         runners, before = self._ledger.runners, self._accepting
-        self._seen[runner] = _monotonic()
+        self._seen[runner] = monotonic()
         if runner not in runners:
             del self._seen[runner]
         self._accepting = sorted(name for name, row in runners.items() if row.state == ACCEPTING)
@@ -98,7 +98,7 @@ class RunnerMonitor:
 
     def on_activity(self) -> None:
         """Note that jobs are being run."""
-        self._activity = _monotonic()
+        self._activity = monotonic()
 
     # --- Sharing jobs -----------------------------------------------------------------------------
 
@@ -147,7 +147,7 @@ class RunnerMonitor:
         return (self._activity - self._seen[runner]) * 1000 >= limits.IDLE_RUNNER_MS
 
     def _silence(self, runner: str) -> float:
-        return (_monotonic() - self._seen[runner]) * 1000
+        return (monotonic() - self._seen[runner]) * 1000
 
     def _challenge(self, runner: str, row: RunnerRecord) -> None:
         if self._ledger.runner(runner) == row:

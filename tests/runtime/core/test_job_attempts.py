@@ -17,6 +17,7 @@ import trio.testing
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT
 from somart.core.jobs.job_admin import list_jobs
+from somart.core.jobs.job_selection import OutboxSelection
 from somart.core.operations.status.node_overview import state_of
 from somart.core.storage.hints import hinted
 from tests.runtime.core.job_cluster import NODE, run, source
@@ -45,6 +46,37 @@ def test_nodes_share_the_jobs_and_each_runs_once(run, options):
         assert max(Counter(request.node for request in cluster.requests).values()) <= 36
 
     run(body, source(options))
+
+
+def test_of_eight_nodes_only_two_read_a_short_job(run, monkeypatch):
+    job_of = OutboxSelection.job_of
+    readers = set()
+
+    def record(outbox, ref, entry):
+        if entry is not None:
+            readers.add((outbox, ref.key))
+        return job_of(outbox, ref, entry)
+
+    async def body(cluster):
+        await trio.sleep(2)
+        ids = await cluster.submit(20)
+        await cluster.drained()
+        assert cluster.ends == once(ids)
+        assert len(readers) == 2 * len(ids)
+
+    monkeypatch.setattr(OutboxSelection, "job_of", record)
+    run(body, nodes="abcdefgh")
+
+
+def test_the_last_of_eight_nodes_soon_runs_the_jobs_that_it_had_left_unread(run):
+    async def body(cluster):
+        await trio.sleep(2)
+        for name in "bcdefgh":
+            cluster.nodes[name].scope.cancel()
+        ids = await cluster.submit(20)
+        await cluster.until(lambda: cluster.ends == once(ids), 6)
+
+    run(body, nodes="abcdefgh")
 
 
 def test_a_node_that_runs_no_jobs_does_not_delay_them(run):
