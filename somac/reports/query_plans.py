@@ -28,6 +28,7 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
 from ..resolve.data_flow.rule_reads import enforced_parts
 from .read_statements import statement_verdicts
+from .slot_locks import slot_locks
 
 _UNTYPED = """\
 A query on fields without a declared type scans if they hold values that it cannot compare,
@@ -290,6 +291,7 @@ def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
         "statements": [
             x.as_json() for x in statement_verdicts(program) if _covers(program, x.span, line)
         ],
+        "locks": [x.as_json() for x in slot_locks(program) if _covers(program, x.span, line)],
         "shards": [x.as_json() for x in routings(program) if _covers(program, x.span, line)],
     }
 
@@ -312,6 +314,8 @@ def plans_text(program: Program, line: int | None = None) -> str:
         texts.append("\n    ".join(["cost per call:", *map(str, verdicts)]))
     if statements := [x for x in statement_verdicts(program) if _covers(program, x.span, line)]:
         texts.append("\n    ".join(["on PostgreSQL:", *map(str, statements)]))
+    if locks := [x for x in slot_locks(program) if _covers(program, x.span, line)]:
+        texts.append("\n    ".join(["locks on PostgreSQL:", *map(str, locks)]))
     columns = (column for plan in selected for index in plan.indexes for column in index.columns)
     if any(q.is_untyped(q.undirected(column)) for column in columns):
         texts.append(_UNTYPED)

@@ -30,6 +30,7 @@ from ..store.connections.connection import (
     BEGIN,
     COMMIT,
     GUARD,
+    LOCK_TIMEOUT,
     Blocking,
     Connection,
     DatabaseError,
@@ -37,7 +38,6 @@ from ..store.connections.connection import (
     Statement,
 )
 from ..store.connections.connection_limit import Use
-from ..store.connections.stalled_sessions import LOCK_TIMEOUT
 from ..store.database import Database
 from ..store.layout.table import PostgresTable, Write
 from . import two_phase

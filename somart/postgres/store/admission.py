@@ -81,12 +81,17 @@ class Grant:
     def contested_rows(self) -> list[RowId]:
         """Return what the last run has read of the `lost` tables, for a `Turn`.
 
-        That is a whole table if the next run may depend on other rows of it.
+        That is a prefix or a whole table if the next run may depend on other rows of it.
         """
         if self.reader is None or self.had_turn:
             return [(table, None) for table in self.lost]
         rows = [row for row in self.reader.reads if row[0] in self.lost]
-        ranged = {table for read in self.reader.ranges.values() for table in read.tables}
+        ranged: set[PostgresTable] = set()
+        for read in self.reader.ranges.values():
+            if read.scope is None or not read.scope.prefix or len(read.tables) > 1:
+                ranged.update(read.tables)
+            elif (table := read.tables[0]) in self.lost:
+                rows += [(table, key) for key in (read.scope.name, *read.seen)]
         keyed = {table for table, _ in rows if len(rows) <= limits.POSTGRES_KEY_LOCKS} - ranged
         return [
             *(row for row in rows if row[0] in keyed),

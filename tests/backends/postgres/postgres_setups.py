@@ -50,7 +50,7 @@ class ReplicatedServer:
 
 
 @contextmanager
-def pgbouncer(server: PostgresServer) -> Iterator[int]:
+def pgbouncer(server: PostgresServer, clients: int = 500) -> Iterator[int]:
     """Run PgBouncer in transaction mode before a server, and give its port."""
     if PGBOUNCER is None:
         pytest.skip("no PgBouncer on this machine (Debian: apt-get install pgbouncer)")
@@ -69,7 +69,7 @@ pool_mode = transaction
 server_tls_sslmode = prefer
 server_round_robin = 1
 server_login_retry = 1
-max_client_conn = 500
+max_client_conn = {clients}
 """)
 
     def accepts() -> bool:

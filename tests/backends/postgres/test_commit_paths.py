@@ -10,8 +10,10 @@ import pytest
 import trio
 
 from somart import SomaError
+from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.batches.batch import Batch
 from somart.postgres.store.commits.committer import Committer
+from somart.postgres.store.connections.connection import Pool
 from tests.backends.postgres.faulty_proxy import CUTS, Proxy
 from tests.backends.postgres.postgres_setups import pgbouncer
 from tests.backends.postgres.shop_nodes import counted, node, run, sql, together
@@ -94,6 +96,17 @@ def test_nodes_commit_behind_pgbouncer(postgres_server, database_url):
 
     with pgbouncer(postgres_server) as port:
         url = url_of(database_name(database_url), port)
+        run(test)
+
+
+def test_calls_wait_for_a_connection_of_a_full_pgbouncer(postgres_server, database_url):
+    async def test():
+        pool = Pool(DatabaseUrl.of([url_of(database_name(database_url), port)]), 8)
+        await together([(pool.execute, "select 1")] * 20)
+        assert len(pool.group.members) <= 2
+        pool.close()
+
+    with pgbouncer(postgres_server, clients=2) as port:
         run(test)
 
 

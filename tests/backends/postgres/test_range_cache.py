@@ -225,7 +225,7 @@ async def uncommitted(monkeypatch, one, *call):
     held, released, send = trio.Event(), trio.Event(), Connection.run
 
     async def delayed(self, *statements, **options):
-        if held.is_set() or not any(re.search("soma[._]commit", sql) for sql, _ in statements):
+        if held.is_set() or not any(re.search(COMMITS, sql) for sql, _ in statements):
             return await send(self, *statements, **options)
         results = await send(self, *statements[:-1], NO_TIMEOUT, **options)
         held.set()
@@ -242,6 +242,7 @@ async def uncommitted(monkeypatch, one, *call):
             released.set()
 
 
+COMMITS = r"soma\.commit\(|soma_commit_"
 NO_TIMEOUT = Statement("set local idle_in_transaction_session_timeout = 0")
 LOCKED = [  # a call, another node's call, and whether that has to wait
     (("join_as", "a", "a"), ("join_as", "b", "b"), False),

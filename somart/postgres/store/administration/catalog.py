@@ -15,10 +15,11 @@ from ....core.errors import SomaError
 from ....core.node.database_url import FIRST
 from ....core.storage.indexes import Index, index_of
 from ....core.storage.value_codec import decode
-from ..batches.locks import LOCKING, table_lock
+from ..batches.locks import table_lock
 from ..connections.connection import Blocking
 from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
 from ..layout.index_schema import REVISION_3, REVISION_6, TRIGGER, VALIDATION
+from ..layout.lock_schema import GATE, HAS_RELEASE_TRIGGER, RELEASE_TRIGGER, REVISION_7
 from ..layout.meta import read_meta, write_meta
 from ..layout.schema import (
     ADVANCE_SEQUENCES,
@@ -45,7 +46,7 @@ RECEIPTS = "#receipts"
 IDENTITY = "shard"
 """The name in soma.meta of the identity by which the placement knows a database."""
 
-LAYOUTS = r"""select name, id,
+LAYOUTS = rf"""select name, id, {HAS_RELEASE_TRIGGER},
     exists (select from soma.indexes
         where not retired and machine_id is not null and t.id in (table_id, machine_id)),
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = t.id),
@@ -88,7 +89,7 @@ def upgrade_schema(connection: Blocking) -> None:
         meta = read_meta(connection)
         if (revision := int(meta.get("revision", 1))) < REVISION:
             _reject_nodes_of_0_2(connection)
-            steps = REVISION_2, REVISION_3, VALIDATION + LOCKING, REVISION_5, REVISION_6
+            steps = REVISION_2, REVISION_3, VALIDATION + GATE, REVISION_5, REVISION_6, REVISION_7
             connection.execute("".join(steps[revision - 1 :]).encode())
             write_meta(connection, "revision", str(REVISION))
         ((instance,),) = connection.execute("select soma.instance()")
@@ -97,6 +98,7 @@ def upgrade_schema(connection: Blocking) -> None:
             write_meta(connection, "sequences", instance)
         connection.execute(PRIMARY_KEYS)
         connection.execute(TRIGGER)
+        connection.execute(RELEASE_TRIGGER.encode())
 
 
 def _reject_nodes_of_0_2(connection: Blocking) -> None:
@@ -222,9 +224,10 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
 
 def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
     """Take over the result of `LAYOUTS`. It can be older than the last one, after a failover."""
-    for name, table_id, has_states, size, indexes in rows:
+    for name, table_id, has_release_gate, has_states, size, indexes in rows:
         if (table := tables.get(name)) is not None:
             table.id, table.estimate = table_id, size
+            table.has_release_gate = has_release_gate
             # An entry would reveal the values of an encrypted table.
             table.indexes = {} if table.rules.encrypted else _known(tables, table, indexes or ())
             table.has_server_entries = has_states or len(table.indexes) < len(indexes or ())

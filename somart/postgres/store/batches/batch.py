@@ -24,6 +24,7 @@ from ..cached.write_log import WriteLog
 from ..connections.connection import GUARD, Array, Statement, bigints, byteas, ints, texts
 from ..layout.ids import Claim, IdCounter
 from ..layout.index_schema import MAINTAINED
+from ..layout.lock_schema import LOCKS_GROUPS
 from ..layout.table import PostgresTable, RowId, Write
 from .locks import Locks, table_lock
 from .member import ForeignConflict, Member, Overtaken
@@ -34,7 +35,8 @@ _CALL = (
     f"$8 || $15, $9 || $16, $24, $25, $26, $27) where {MAINTAINED} and {GUARD} "
     "and not exists (select from unnest($35::bigint[]) flag "
     "where not pg_try_advisory_xact_lock_shared(flag)) "
-    "and soma.lock_batch($28, $29, $30, $31, $32, $33, $24, $34)"
+    f"and case when {LOCKS_GROUPS} and soma.lock_batch($28, $29, $30, $31, $32, $33, $24, $34) "
+    "then soma.lock_groups($36, $37, $38, $39) end"
 )
 
 IDS_TAKEN = [0]
@@ -220,8 +222,7 @@ class Batch:
         self.log.extend(member.writes)
         for write in member.writes:
             self.writes.setdefault(write.table, {})[write.key] = write
-        for counter, claim in member.claims.items():
-            self.claims[counter] = claim.merged(self.claims.get(counter, claim))
+        member.merge_claims_into(self.claims)
 
     @property
     def has_effects(self) -> bool:
@@ -279,6 +280,7 @@ class Batch:
             ints([table.id for table in self.writes]),
             lock_timeout(seconds),
             bigints(flags),
+            *locks.group_arguments(),
         )
         return Statement(_CALL, arguments)
 

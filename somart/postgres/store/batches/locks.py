@@ -1,86 +1,43 @@
 """The advisory locks that keep what a batch has validated true until it commits. No I/O.
 
 * A row is locked shared by its readers, and exclusively by its writer.
-* The reader of a range locks its rows, and exclusively the longest *prefix* of its positions: the
-  columns that it fixes, or the first word of its keys. A write locks all prefixes of the positions
-  that it adds, shared. It also locks the empty prefix if it removes one, which protects counts.
+* The reader of a range locks exclusively the longest *prefix* of its positions: the columns that
+  it fixes, or the first word of its keys. A write locks all prefixes of the positions that it adds,
+  shared. It also locks the empty prefix if it removes one, which protects counts of whole indexes.
+* That reader also locks its rows, or else exclusively their *group*: all stored rows with the same
+  first columns. A write locks the groups of the row that it replaces, shared.
 * A table is locked shared with any of these, and exclusively in place of them.
 
-Writers that lock no prefixes, such as manual SQL, are kept out by the view `soma.gate`.
+design/postgres-locks.md has the argument, also for manual SQL and for nodes of earlier releases.
 """
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import accumulate
 from zlib import crc32
 
-from ....core.base import limits
+from ....core.model.range_locks import GROUP_COLUMNS, LockedColumns, locked_columns
 from ....core.storage.index_keys import FAILED, successor
 from ....core.storage.index_ranges import IndexRange
 from ....core.storage.indexes import Index
 from ....core.storage.rows import Key
-from ..cached.ranges import RangeRead, Request
+from ..cached.ranges import LockScope, PageRead, RangeRead, Request
 from ..cached.write_log import IndexChanges, WriteLog
-from ..connections.connection import Array, bigints, bools, byteas
-from ..layout.schema import PLANS
-from ..layout.table import PostgresTable, RowId
+from ..connections.connection import Array, bigints, bools, byteas, ints
+from ..layout.table import PostgresTable, RowId, Write
 
 _TURN, _TABLE, _KEY, _PREFIX = (0x534F << 48 | kind << 46 for kind in range(4))
 """The ranges of advisory locks, which are taken in ascending order."""
 
 _WORD = re.compile(rb"[\0-/]*+[^\0-/]++(?=[\0-/])")
 """The start of a key up to a separator, such as `/` or the space that ends a tuple's component."""
-
-LOCKING = rf"""
--- Readers that lock prefixes take its lock in one mode, and writers that do not in another. Each
--- mode excludes only the other. It is a transaction's last lock.
-create or replace view soma.gate as select;
-
-create or replace function soma.on_write() returns trigger language plpgsql as $$
-begin
-    -- No range has reserved keys, and the recovery of prepared transactions must not wait here.
-    if substr(coalesce(new.key, old.key), 1, 2) <> '__'
-        and (tg_op <> 'DELETE' or old.expires not between 1 and soma.now())
-    then
-        lock table soma.gate in share mode;
-    end if;
-    perform soma.note_writes(array[old.table_id, new.table_id], array[old.key, new.key], '{{}}');
-    return null;
-end $$;
-
--- `ranged` are the locks of the tables whose prefixes protect reads. A marker that is new to its
--- index concerns all ranges, so its table's lock, in `marked`, becomes exclusive.
-create or replace function soma.lock_batch(locks bigint[], exclusive boolean[], ranged bigint[],
-    marked bigint[], markers bytea[], written int[], known bytea[], timeout text
-) returns boolean language plpgsql {PLANS} as $$
-declare
-    whole bigint[] := '{{}}';
-begin
-    if cardinality(markers) > 0 then
-        whole := array(select l from unnest(marked, markers) w(l, m) where (
-            select true from soma.entries where entry >= m and entry < m || '\xff'::bytea
-            order by entry limit 1
-        ) is null);
-    end if;
-    if cardinality(ranged) > 0 and not soma.has_trigger() then
-        whole := whole || ranged;
-    end if;
-    perform set_config('lock_timeout', timeout, true);
-    perform case when e or l = any(whole) then pg_advisory_xact_lock(l)
-        else pg_advisory_xact_lock_shared(l) end from unnest(locks, exclusive) w(l, e);
-    if exists (
-        select from soma.indexes where not retired and table_id = any(written) and id <> all(known)
-    ) then
-        lock table soma.gate in share row exclusive mode;
-    elsif cardinality(ranged) > 0 then
-        lock table soma.gate in row exclusive mode;
-    end if;
-    return true;
-end $$;
-"""
+_FEW_PREFIXES = 32
+_KEY_GROUP = b"\xff"
+"""Distinguishes the group of the keys with a first word from their prefix."""
 
 
 def turn_flag(table: PostgresTable) -> int:
@@ -89,7 +46,7 @@ def turn_flag(table: PostgresTable) -> int:
 
 
 def turn_lock(table: PostgresTable, key: Key | None) -> int:
-    """Return the lock of a turn at a row, or with None at all rows. It follows all flags."""
+    """Return the lock of a turn at a row, a prefix or (None) all rows. It follows all flags."""
     return _TURN | 1 << 32 | crc32(ascii((table.name, key)).encode())
 
 
@@ -98,89 +55,264 @@ def table_lock(table: PostgresTable | None) -> int:
     return _TABLE | (0 if table is None else table.id)
 
 
-def prefix_of(request: Request, wanted: IndexRange | None) -> bytes | None:
-    """Return the index's id and the prefix that protect a range. None: its tables must be locked.
+@cache
+def _columns_of(index: Index, fixed: int) -> LockedColumns:
+    return locked_columns(tuple(map(str, index.spec.columns)), fixed, bool(index.machine))
 
-    The server puts the states into entries, so writers cannot lock those. A narrowed range also
-    depends on rows that it has skipped.
-    """
+
+def _omits_words(index: Index) -> bool:
+    return _columns_of(index, len(index.columns)).prefix_end < len(index.columns)
+
+
+def _locked_parts(index: Index, entries: Sequence[bytes]) -> list[tuple[bytes, ...]]:
+    """Return the longest prefixes of one row's entries, by column."""
+    start, end, _ = _columns_of(index, len(index.columns))
+    if _omits_words(index):  # the entries differ only in those
+        entries = entries[:1]
+    return [tuple(index.parts(entry)[start:end]) for entry in entries]
+
+
+def prefix_names(write: Write) -> Iterator[bytes]:
+    """Yield each `LockScope.name` with a prefix under which a write puts its row."""
+    if word := _WORD.match(write.table.encode_key(write.key)):
+        yield word[0]
+    for index, stored in write.table.indexes.items():
+        for parts in _locked_parts(index, write.entries(index)):
+            yield from (stored.id + prefix for prefix in accumulate(parts))
+
+
+def scope_of(request: Request, wanted: IndexRange | None, has_pending: bool) -> LockScope | None:
+    """Return what protects a range, or None if its tables must be locked."""
+    scope = _key_scope(request) if wanted is None else _index_scope(request, wanted)
+    if has_pending:  # such a row is in no group
+        scope = scope._replace(group=b"")
+    # These also depend on rows or states that they do not list.
     if request.is_narrowed or (wanted is not None and wanted.machine is not None):
-        return None
+        return scope.without_rows()
     if request.form not in ("rows", "keys"):
-        return request.index_id
-    if wanted is None:
-        word = _WORD.match(request.low)
-        return word[0] if word and request.high <= word[0] + b"0" else b""
-    prefix = b"".join(wanted.index.parts(request.low)[: wanted.fixed])
-    return request.index_id + (prefix if request.high <= successor(prefix) else b"")
+        return scope.without_rows() or LockScope(request.index_id)
+    return scope
 
 
-def _prefixes(index: Index | None, position: bytes) -> Iterable[bytes]:
-    if index is not None:
-        return accumulate(index.parts(position))
-    return [word[0]] if (word := _WORD.match(position)) else []
+def _key_scope(request: Request) -> LockScope:
+    word = _WORD.match(request.low)
+    if word and request.high <= word[0] + b"0":
+        return LockScope(b"", (word[0],), word[0])
+    return LockScope(b"")
+
+
+def _index_scope(request: Request, wanted: IndexRange) -> LockScope:
+    fixed = wanted.fixed
+    if request.intersection is not None:  # it also reads other values of that column
+        fixed = min(fixed, request.intersection.column)
+    parts = wanted.index.parts(request.low)[:fixed]
+    if request.high > successor(b"".join(parts)):
+        return LockScope(request.index_id)
+    start, prefix_end, group_end = _columns_of(wanted.index, fixed)
+    # The server splits at zeros, and a truncated value ends in a hash instead.
+    *pieces, _ = b"".join(parts[start:group_end]).split(b"\0", GROUP_COLUMNS)
+    group = b"".join([piece + b"\0" for piece in pieces])
+    return LockScope(request.index_id, tuple(parts[start:prefix_end]), group)
+
+
+class _TableLocks:
+    """A batch's locks within one table. `modes` says of each whether it is exclusive.
+
+    If it `is_coarse`, it has groups in place of the rows of ranges, and first columns in place of
+    the longer prefixes of writes. The server locks the `groups` of indexes. If it `excludes_older`,
+    it lacks a lock that nodes up to Soma 0.6 rely on.
+    """
+
+    def __init__(self, table: PostgresTable, is_coarse: bool) -> None:
+        self._table = table
+        self._is_coarse = is_coarse
+        self._grouped_keys: set[Key] = set()
+        self.modes: dict[int, bool] = {}
+        self.groups: set[bytes] = set()
+        self.excludes_older = is_coarse
+
+    def __len__(self) -> int:
+        return len(self.modes) + len(self.groups)
+
+    def _add(self, kind: int, name: bytes, exclusive: bool) -> None:
+        # Keys are numbered as in earlier releases, so similar ones of two tables often coincide.
+        name = name if kind == _KEY else self._table.name.encode() + name
+        lock = kind | crc32(name, self._table.id)
+        self.modes[lock] = exclusive or self.modes.get(lock, False)
+
+    def add_row(self, key: Key, exclusive: bool) -> None:
+        if exclusive or key not in self._grouped_keys:
+            self._add(_KEY, self._table.encode_key(key), exclusive)
+
+    def add_replaced(self, key: Key) -> None:
+        if word := _WORD.match(self._table.encode_key(key)):
+            self._add(_PREFIX, _KEY_GROUP + word[0], False)
+
+    def add_range(self, scope: LockScope, seen: Collection[Key]) -> None:
+        self._add(_PREFIX, scope.name, True)
+        if len(scope.prefix) > 1:  # a coarse writer locks only this
+            self._add(_PREFIX, scope.index_id + scope.prefix[0], False)
+        if not (scope.needs_group or (self._is_coarse and scope.group and seen)):
+            for key in seen:
+                self.add_row(key, False)
+            return
+        self.excludes_older = True
+        self._grouped_keys.update(seen)
+        if scope.index_id:
+            self.groups.add(scope.index_id + scope.group)
+        else:
+            self._add(_PREFIX, _KEY_GROUP + scope.group, True)
+
+    def add_changes(self, changes: IndexChanges) -> None:
+        if (index := changes.index.index) is not None:
+            self._add_entries(index, changes)
+            return
+        self._add(_PREFIX, b"", False)
+        for change in changes.by_key.values():
+            if change.new and (word := _WORD.match(change.new[0])):
+                self._add(_PREFIX, word[0], False)
+
+    def _add_entries(self, index: Index, changes: IndexChanges) -> None:
+        index_id = self._table.indexes[index].id
+        self.excludes_older |= _omits_words(index)
+        self._add(_PREFIX, index_id, False)
+        added = {x for change in changes.by_key.values() for x in _locked_parts(index, change.new)}
+        prefixes = {prefix for parts in added for prefix in accumulate(parts)}
+        # The first column of another index may be one that tenants have in common.
+        is_shortened = self._is_coarse and len(prefixes) > _FEW_PREFIXES
+        if is_shortened:
+            prefixes = {parts[0] for parts in added}
+        for prefix in prefixes:
+            self._add(_PREFIX, index_id + prefix, is_shortened)
+
+
+class _TableUse:
+    """What a batch does in one table. The `replaced` keys are written, and may have had a row."""
+
+    def __init__(self) -> None:
+        self.rows: dict[Key, bool] = {}
+        self.replaced: list[Key] = []
+        self.ranges: list[tuple[LockScope, Collection[Key]]] = []
+        self.changes: list[IndexChanges] = []
+
+    def locks(self, table: PostgresTable, is_coarse: bool) -> _TableLocks:
+        locks = _TableLocks(table, is_coarse)
+        for scope, seen in self.ranges:  # first, since a group saves the locks of its rows
+            locks.add_range(scope, seen)
+        for key, exclusive in self.rows.items():
+            locks.add_row(key, exclusive)
+        for key in self.replaced:
+            locks.add_replaced(key)
+        for changes in self.changes:
+            locks.add_changes(changes)
+        return locks
 
 
 class Locks:
     """The locks for some reads and writes. `modes` says of each whether it is exclusive.
 
-    `rows` says the same of rows. Beyond `most` locks of rows and prefixes, tables are locked.
+    `rows` says the same of rows. Beyond `most` locks within tables it `is_escalated`: it takes
+    coarse locks, or those of tables. In the tables that are `grouped`, it reads groups of indexes.
     """
 
     def __init__(
         self, rows: Mapping[RowId, bool], ranges: Iterable[RangeRead], log: WriteLog, most: int
     ) -> None:
-        self._within: dict[PostgresTable, dict[int, bool]] = defaultdict(dict)
+        self.modes: dict[int, bool] = {}
+        self.is_escalated = False
+        self.grouped: set[PostgresTable] = set()
+        self._uses: dict[PostgresTable, _TableUse] = defaultdict(_TableUse)
         self._whole = {table for table in log.by_table if table.log}  # its records need numbers
         self._ranged: set[PostgresTable] = set()
         self._markers: dict[bytes, int] = {}
+        self._groups: set[bytes] = set()
+        self._replaced: list[RowId] = []
+        self._excludes_older = False
         for (table, key), exclusive in rows.items():
-            self._add(table, _KEY, table.encode_key(key), exclusive)
+            self._uses[table].rows[key] = exclusive
+        for write in log.first.values():
+            # A first state moves the entries of its entity too.
+            if not write.has_read or write.replaced is not None or write.table.has_states:
+                self._uses[write.table].replaced.append(write.key)
         for read in ranges:
             self._add_range(read)
         for changes in log.all_changes():
-            self._add_changes(changes)
-        self.modes: dict[int, bool] = {}
-        for table, locks in sorted(self._within.items(), key=lambda one: len(one[1])):
-            if table in self._whole or len(locks) > most:
-                self._whole.add(table)
-                continue
-            most -= len(locks)
-            self.modes[table_lock(table)] = False
-            for lock, exclusive in locks.items():
-                self.modes[lock] = exclusive or self.modes.get(lock, False)
-        self.modes.update((table_lock(table), True) for table in self._whole)
-
-    def _add(self, table: PostgresTable, kind: int, name: bytes, exclusive: bool) -> None:
-        # Keys are numbered as in earlier releases, so similar ones of two tables often coincide.
-        name = name if kind == _KEY else table.name.encode() + name
-        locks, lock = self._within[table], kind | crc32(name, table.id)
-        locks[lock] = exclusive or locks.get(lock, False)
+            if changes.index.table in log.by_table:  # otherwise only states change
+                self._add_changes(changes)
+        self._choose(most)
 
     def _add_range(self, read: RangeRead) -> None:
-        table = read.tables[0]
-        size = len(self._within[table]) + len(read.seen)
-        if read.prefix is None or size > limits.POSTGRES_KEY_LOCKS:
+        use = self._uses[read.tables[0]]
+        among = read.request.among if isinstance(read, PageRead) else None
+        if among is not None and len(read.tables) == 1:  # no other row can enter it
+            use.rows = dict.fromkeys(among, False) | use.rows
+        elif read.scope is None:
             self._whole.update(read.tables)
-            return
-        self._ranged.add(table)
-        self._add(table, _PREFIX, read.prefix, True)
-        for key in read.seen:
-            self._add(table, _KEY, table.encode_key(key), False)
+        else:
+            keys = read.known_keys if read.scope.needs_group else read.seen
+            use.ranges.append((read.scope, keys))
+        self._ranged.update(read.tables)
 
     def _add_changes(self, changes: IndexChanges) -> None:
         table, index = changes.index.table, changes.index.index
-        if changes.index.machine is not None or table in self._whole:
+        if table in self._whole or (index is not None and index not in table.indexes):
             return
         has_failed = any(int.from_bytes(marker[1:]) & FAILED for marker in changes.markers)
-        if has_failed or len(changes.by_key) > limits.POSTGRES_KEY_LOCKS:
+        if has_failed and changes.index.machine is None:
             self._whole.add(table)
             return
         index_id = b"" if index is None else table.indexes[index].id
         self._markers.update((index_id + marker, table_lock(table)) for marker in changes.markers)
-        added = (position for change in changes.by_key.values() for position in change.new)
-        for prefix in {b"", *(one for position in added for one in _prefixes(index, position))}:
-            self._add(table, _PREFIX, index_id + prefix, False)
+        self._uses[table].changes.append(changes)
+
+    def _choose(self, most: int) -> None:
+        """Take the finest locks that fit, beginning with the tables that need the fewest."""
+        fine: dict[PostgresTable, _TableLocks] = {}
+        for table in self._uses.keys() - self._whole:
+            if sum(self._uses[table].rows.values()) > most:
+                self.is_escalated = True
+                self._whole.add(table)
+            else:
+                fine[table] = self._uses[table].locks(table, is_coarse=False)
+        for table in sorted(fine, key=lambda table: (len(fine[table]), table.id)):
+            if len(locks := fine[table]) > most:
+                self.is_escalated = True
+                locks = self._uses[table].locks(table, is_coarse=True)
+            if len(locks) > most or (locks.excludes_older and not table.has_release_gate):
+                self._whole.add(table)
+            else:
+                most -= len(locks)
+                self._take(table, locks)
+        for table in self._whole.union(self._ranged, self._uses):
+            self.modes[table_lock(table)] = table in self._whole
+        # A table's lock does not keep out the writers of its states, as its groups would have.
+        for table in self._whole & self._ranged:
+            machines = (stored.machine for stored in table.indexes.values())
+            for machine in self._ranged.intersection(machines):
+                self.modes[table_lock(machine)] = True
+
+    def _take(self, table: PostgresTable, locks: _TableLocks) -> None:
+        for lock, exclusive in locks.modes.items():
+            self.modes[lock] = exclusive or self.modes.get(lock, False)
+        self._replaced += [(table, key) for key in self._uses[table].replaced]
+        self._excludes_older |= locks.excludes_older
+        if locks.groups:
+            self._groups |= locks.groups
+            self.grouped.add(table)
+
+    @property
+    def needs_groups(self) -> bool:
+        """Whether `soma.lock_groups` has work to do, if the node knows all indexes."""
+        return self._excludes_older or any(table.indexes for table, _ in self._replaced)
+
+    def group_arguments(self) -> tuple[bool, Array, Array, Array]:
+        """Return the arguments of `soma.lock_groups`."""
+        return (
+            self._excludes_older,
+            byteas(list(self._groups)),
+            ints([table.id for table, _ in self._replaced]),
+            byteas([table.encode_key(key) for table, key in self._replaced]),
+        )
 
     @property
     def has_markers(self) -> bool:

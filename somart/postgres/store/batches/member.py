@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from sys import maxsize
 from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -70,8 +71,8 @@ class Route(Enum):
 
     BATCHED = auto()
     """In the quick lane, together with others."""
-    ALONE = auto()
-    """In the quick lane, to find out whether it is the one that its batch has waited for."""
+    PROBE = auto()
+    """In the quick lane, to find out whether it is in the half that has held up its batch."""
     SLOW = auto()
     """In the slow lane, because it is large, repeats a slow read or has to wait for a lock."""
 
@@ -86,7 +87,8 @@ class Member:
     while it `is_held`, and `on_front` is called when no earlier one is in its way. `footprint` has
     the locks that decide this. `depends` are the versions of the pending writes that it has read,
     which it can do if it `speculates`. It has not read the `assumed` rows, only taken as absent.
-    Its `claims` are for the ids that it has guessed. The committer sets its `size` and `route`.
+    Its `claims` are for the ids that it has guessed. The committer sets its `size`, its `route`
+    and `most_members`, which limits its batch.
     """
 
     reads: dict[RowId, int]
@@ -108,6 +110,7 @@ class Member:
     claims: Mapping[IdCounter, Claim] = field(default_factory=dict)
     size: int = 0
     route: Route = Route.BATCHED
+    most_members: int = maxsize
     created: float = field(default_factory=monotonic)
 
     def measure(self) -> int:
@@ -128,6 +131,10 @@ class Member:
             ):
                 return Rivalry(read.index, read.request.low)
         return None
+
+    def merge_claims_into(self, claims: dict[IdCounter, Claim]) -> None:
+        for counter, claim in self.claims.items():
+            claims[counter] = claim.merged(claims.get(counter, claim))
 
     def row_conflict(self, row: RowId) -> Busy:
         """Return the conflict with a write of this node to a row that it has read."""
@@ -200,16 +207,17 @@ def sendable(sending: Sequence[Member], queue: Sequence[Member], is_slow: bool) 
     return ready
 
 
-def first_batch(ready: Sequence[Member]) -> list[Member]:
+def first_batch(ready: Sequence[Member], most_members: int) -> list[Member]:
     """Return the first members, up to a size that keeps locks and messages small."""
-    batch = list(ready[:1])
-    if batch and batch[0].route is Route.BATCHED:
-        size = batch[0].size
-        for member in ready[1:]:
-            size += member.size
-            if member.route is not Route.BATCHED or size > limits.POSTGRES_BATCH_BYTES:
-                break
-            batch.append(member)
+    batch: list[Member] = []
+    size = 0
+    for member in ready:
+        size += member.size
+        most_members = min(most_members, member.most_members)
+        is_full = len(batch) >= most_members or size > limits.POSTGRES_BATCH_BYTES
+        if batch and (is_full or member.route is not batch[0].route):
+            break
+        batch.append(member)
     return batch
 
 

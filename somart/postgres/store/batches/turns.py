@@ -18,7 +18,7 @@ from ....core.storage.interface import Busy
 from ..connections.connection import BEGIN, COMMIT, Pool, Statement
 from ..connections.connection_limit import Use
 from ..layout.table import PostgresTable, RowId
-from .locks import turn_flag, turn_lock
+from .locks import prefix_names, turn_flag, turn_lock
 from .member import Member
 
 _LOCK = "select soma.lock($1, $2)"
@@ -36,7 +36,7 @@ class Queued(Busy):
 
 
 class Turn:
-    """One run's claim to some rows. A row without a key stands for its whole table."""
+    """One run's claim to some rows. A key may also be a `LockScope.name`, or None for all rows."""
 
     def __init__(self, rows: Iterable[RowId]) -> None:
         rows = list(rows)
@@ -109,7 +109,7 @@ class Turns:
             member: {
                 turn_lock(write.table, key): write.table
                 for write in member.writes
-                for key in (write.key, None)
+                for key in (write.key, None, *prefix_names(write))
             }
             for member in members
         }

@@ -5,7 +5,7 @@ A read is validated by repeating it and comparing a digest of the keys and versi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from copy import copy
 from hashlib import sha256
 from typing import Any, NamedTuple, Self, cast
@@ -125,11 +125,32 @@ def digest_of(found: Sequence[tuple[bytes, int]]) -> bytes:
     return sha256(b"".join(parts)).digest()
 
 
+class LockScope(NamedTuple):
+    """What the reader of a range locks in an index or, without its id, among keys (`locks.py`).
+
+    `prefix` is given by column. Unless it `needs_group`, it may lock its rows instead of that.
+    """
+
+    index_id: bytes
+    prefix: tuple[bytes, ...] = ()
+    group: bytes = b""
+    needs_group: bool = False
+
+    @property
+    def name(self) -> bytes:
+        """Identifies its prefix within its table."""
+        return self.index_id + b"".join(self.prefix)
+
+    def without_rows(self) -> LockScope | None:
+        """Return the scope for a reader that cannot lock its rows, or None if there is no group."""
+        return self._replace(needs_group=True) if self.group else None
+
+
 class RangeRead:
     """A read by `query`, for `soma.query`. `tables` begin with the one that its rows belong to.
 
     Once it is fetched, `found` has `size` keys with their versions, `seen` the keys of its rows,
-    and `entries` the rows that later lookups may use. `prefix` is what it locks (`locks.py`).
+    and `entries` the rows that later lookups may use. It locks its `scope`, or else its tables.
     """
 
     def __init__(self, tables: tuple[PostgresTable, ...], query: str) -> None:
@@ -137,7 +158,7 @@ class RangeRead:
         self.query = query
         self.name: Hashable = None
         """What its reader finds it by."""
-        self.prefix: bytes | None = None
+        self.scope: LockScope | None = None
         self.seen: set[Key] = set()
         self.entries: dict[RowId, TableEntry | None] = {}
         self.found: list[tuple[bytes, int]] = []
@@ -149,6 +170,16 @@ class RangeRead:
     def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
         """Take the result of `query`. Raises SomaError if a row is damaged."""
         self._set_found([(row[1], row[2]) for row in rows])
+
+    @property
+    def has_pending(self) -> bool:
+        """Whether its result has rows that no node has indexed yet."""
+        return False
+
+    @property
+    def known_keys(self) -> Collection[Key]:
+        """The keys of the rows that its validation proves to be in its range."""
+        return self.seen
 
     def digest(self) -> bytes:
         """Return what `soma.outdated` computes for an unchanged result."""
@@ -163,6 +194,7 @@ class RangeRead:
         """Return a read that is validated like this one, but holds none of its rows."""
         found = RangeRead(self.tables, self.query)
         found.size, found._digest = self.size, self.digest()
+        found.scope = None if self.scope is None else self.scope.without_rows()
         return found
 
 
@@ -269,8 +301,12 @@ class IndexRead(PageRead):
             return []
         return [(entry, 1) for entry in entries if self.request.has(entry)]
 
+    @property
+    def has_pending(self) -> bool:
+        return any(entry[:1] == _PENDING for entry, _ in self.found)
+
     def contents(self) -> tuple[list[tuple[bytes, int]], frozenset[bytes]] | None:
-        if self.page is None or any(entry[:1] == _PENDING for entry, _ in self.found):
+        if self.page is None or self.has_pending:
             return None
         markers = frozenset(index_key_of(entry) for entry, _ in self.found if entry[:1] == MARKER)
         return [one for one in self.found if one[0][:1] not in (MARKER, _STATE)], markers
@@ -361,6 +397,10 @@ class KeySetRead(IndexRead):
         if self.page is not None:
             # A validation would find them all again.
             self.size += self.page.unlisted_keys or len(self.page.key_set)
+
+    @property
+    def known_keys(self) -> Collection[Key]:
+        return () if self.page is None or self.page.unlisted_keys else self.page.key_set
 
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
         if not self._wanted.is_in_key_set(entries):

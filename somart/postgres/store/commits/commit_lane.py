@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import trio
 
 from ..administration.catalog import instance_of
-from ..batches.batch import Batch
+from ..batches.batch import Batch, lock_timeout
 from ..batches.locks import Locks
 from ..batches.member import Member
 from ..connections.connection import BEGIN, COMMIT, Connection, DatabaseError, Pool, Rows, Statement
@@ -64,8 +64,13 @@ class CommitLane:
         lock = lock_query(locks, seconds)
         write = write_query(batch, instance_of(self._pool.guard), self.id, self.number, flags)
         async with self._pool.connection(self._use) as connection:
-            prepared = connection.prepared
-            statements = lock.statements(prepared) + write.statements(prepared)
+            *prepare_lock, run_lock = lock.statements(connection.prepared)
+            *prepare_write, run_write = write.statements(connection.prepared)
+            # Both are prepared first, since a lock timeout makes the server skip what follows.
+            statements = [*prepare_lock, *prepare_write, run_lock, run_write]
+            if prepare_write:  # that waits while a table is rewritten
+                timeout = f"set local lock_timeout = '{lock_timeout(seconds)}'"
+                statements.insert(0, Statement(timeout))
             ((outdated, is_applied),) = await _commit(connection, statements, batch.seconds)
         return outdated, is_applied
 

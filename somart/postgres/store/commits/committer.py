@@ -1,7 +1,7 @@
 """Sends this node's commits to the database in batches, and finds out what became of them.
 
 Transactions that finish while a batch is under way form the next one. Those that are large or have
-to wait for a lock go one by one through a second lane, so that they hold up no others.
+to wait for a lock go through a second lane, so that they hold up no others.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from sys import maxsize
 from time import monotonic
 
 import trio
@@ -19,7 +20,7 @@ from ....core.errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ....core.node.database_url import FIRST
 from ....core.storage.interface import Conflict
 from ..batches.batch import IDS_TAKEN, Batch, Outdated, notify_changes
-from ..batches.locks import table_lock
+from ..batches.locks import Locks, table_lock
 from ..batches.member import (
     ForeignConflict,
     Member,
@@ -34,16 +35,19 @@ from ..batches.node_state import NodeState
 from ..batches.turns import Turns
 from ..cached.ranges import RangeRead
 from ..cached.write_log import WriteLog
-from ..connections.connection import REPLACED, DatabaseError, Pool
+from ..connections.connection import LOCK_TIMEOUT, REPLACED, DatabaseError, Pool
 from ..connections.connection_limit import Use
-from ..connections.stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
+from ..connections.stalled_sessions import end_stalled_sessions, lasting_locks
+from ..layout.ids import Claim, IdCounter
 from .commit_lane import CommitLane, InDoubt
 
 _LOCK_SECONDS = 4
 """How long a commit waits for locks before it fails."""
 _BATCH_LOCK_SECONDS = 0.2
 _PROBE_LOCK_SECONDS = 0.02
-"""How long the quick lane waits for a lock: for a batch, and then for each of its members."""
+"""How long the quick lane waits for a lock: for a batch, and then for its halves."""
+_SMALL_BATCH = 16
+"""If fewer members have too many locks, that says nothing about the next batch."""
 _INTENT_LOCK = 0
 """The part of a footprint that stands for the node's one intent (`local_writes.py`)."""
 OUT_OF_MEMORY = "53200"
@@ -87,6 +91,8 @@ class Committer:
         self._queue: list[Member] = []
         self._may_overtake = False
         """Whether a member may be held or in the slow lane, so that footprints are needed."""
+        self._most_members = maxsize
+        """About how many members a batch can have without too many locks."""
         self._pending: WriteLog | None = None
         self.turns = Turns(pool)
 
@@ -99,6 +105,7 @@ class Committer:
         is_large = member.size > limits.POSTGRES_LARGE_COMMIT_BYTES
         if is_large or (member.ranges and self._is_slow(member.ranges)):
             member.route = Route.SLOW
+            member.most_members = 1
         parts = (n + 1 for n, one in enumerate(self._queue) if one.is_part)
         self._queue.insert(max(parts, default=0) if first else len(self._queue), member)
         for write in member.writes:
@@ -170,10 +177,15 @@ class Committer:
 
     def _footprint(self, member: Member) -> dict[int, bool]:
         """Return a member's locks, and negative ones that order it after the writes it has read."""
-        locks = self._locks_of(member) | {-version: False for version in member.depends}
+        own = self._locks_of(member)
+        locks = own.modes | {-version: False for version in member.depends}
         locks[-member.version] = member.version > 0
         if member.local_writes:
             locks[_INTENT_LOCK] = True
+        # Only the server knows who conflicts with a group. A part that has overtaken this one could
+        # hold its lock, and wait behind it in the queue of the next database.
+        if member.is_part:
+            locks.update((table_lock(table), True) for table in own.grouped)
         keeps_locks = member.on_front is not None or member.route is Route.SLOW
         ranged = {read.tables[0] for read in member.ranges}
         for table in ranged.union(write.table for write in member.writes):
@@ -184,8 +196,8 @@ class Committer:
                 locks[table_lock(table)] = table in ranged or keeps_locks
         return locks
 
-    def _locks_of(self, member: Member) -> dict[int, bool]:
-        return Batch([member], self._cache).locks(limits.POSTGRES_KEY_LOCKS).modes
+    def _locks_of(self, member: Member) -> Locks:
+        return Batch([member], self._cache).locks(limits.POSTGRES_KEY_LOCKS)
 
     def _sendable(self, lane: CommitLane) -> list[Member]:
         """Return the members of the queue that a lane could send now."""
@@ -200,14 +212,16 @@ class Committer:
         """Remove a lane's next batch from the queue."""
         if self._may_overtake and not self._slow.sending:
             self._may_overtake = any(x.is_held or x.route is Route.SLOW for x in self._queue)
-        members = first_batch(self._sendable(lane))
+        members = first_batch(self._sendable(lane), self._most_members)
+        if len(members) == self._most_members:
+            self._most_members += 1
         taken = set(members)
         self._queue = [member for member in self._queue if member not in taken]
         return members
 
     def check_unblocked(self, member: Member) -> None:
         """Raise SomaError if a member would wait for one of the `blocked` locks."""
-        if self.blocked and are_conflicting(self._locks_of(member), self.blocked):
+        if self.blocked and are_conflicting(self._locks_of(member).modes, self.blocked):
             raise SomaError(_IN_DOUBT.format(self._pool.url), UNAVAILABLE)
 
     async def wait_for_writes(self, table: str) -> None:
@@ -242,7 +256,7 @@ class Committer:
             while self._queue and (members := self._take(lane)):
                 lane.sending = members
                 if lane is self._slow:
-                    await self._commit_slow(*members)
+                    await self._commit_slow(members)
                 else:
                     await self._commit(lane, members)
                 lane.sending = ()
@@ -260,12 +274,16 @@ class Committer:
         attempts: Counter[int] = Counter()  # by size: a batch that loses a member makes progress
         while (batch := self._batch_of(members)).members:
             members = batch.members
+            locks = batch.locks(key_locks)
+            if locks.is_escalated and key_locks and len(members) > 1:
+                members = self._first_half(lane, members)
+                continue
             attempts[len(members)] += 1
             if attempts[len(members)] > limits.POSTGRES_COMMIT_ATTEMPTS:
                 self._reject(members, _too_many_attempts(self._pool))
                 break
             try:
-                outdated = await self._send(lane, batch, key_locks, tries_flags)
+                outdated = await self._send(lane, batch, locks, tries_flags)
                 if outdated is None:
                     members = self._without_losers(members, await self.turns.rivals(members))
                     tries_flags = False
@@ -279,12 +297,15 @@ class Committer:
                 if state == OUT_OF_MEMORY and key_locks:
                     key_locks = 0  # table locks cover everything that key locks would
                     continue
-                if state == LOCK_TIMEOUT and lane is self._quick:
-                    self._reroute(members, Route.ALONE if len(members) > 1 else Route.SLOW)
-                    break
-                if state == LOCK_TIMEOUT and await self._may_get_locks(deadline):
+                if state != LOCK_TIMEOUT:
+                    self._on_rejected(lane, members, error)
+                elif lane is self._quick:
+                    if not await self._divert(members, attempts[len(members)]):
+                        continue
+                elif await self._may_get_locks(deadline):
                     continue
-                self._on_rejected(lane, members, error)
+                else:
+                    self._halve_or_reject(members, error)
                 break
             if not outdated:
                 await self._settle(lane, batch, applied=True, deadline=deadline)
@@ -292,28 +313,69 @@ class Committer:
             # Nothing was written, and the remaining members are validated again.
             members = self._without_outdated(batch, outdated)
 
-    async def _commit_slow(self, member: Member) -> None:
-        """Commit a member, and before it its claims, so that it keeps no counter locked."""
-        if member.claims:
-            claimant = Member({}, (), Outcome(), claims=member.claims, route=Route.SLOW)
+    async def _commit_slow(self, members: list[Member]) -> None:
+        """Commit members, and before them their claims, so that they keep no counter locked."""
+        if guessers := [member for member in members if member.claims]:
+            claims: dict[IdCounter, Claim] = {}
+            for member in guessers:
+                member.merge_claims_into(claims)
+                member.claims = {}
+            claimant = Member({}, (), Outcome(), claims=claims, route=Route.SLOW)
             await self._commit(self._slow, [claimant])
             failure = claimant.outcome.failure
             if isinstance(failure, Conflict):
-                self._without_losers([], [(member, failure)])
-                return
+                members = self._without_losers(members, [(member, failure) for member in guessers])
             if isinstance(failure, SomaError):  # whatever became of the ids, nothing else is stored
-                self._fail([member], SomaError(failure.message, UNAVAILABLE))
+                self._fail(members, SomaError(failure.message, UNAVAILABLE))
                 return
-            member.claims = {}
-        await self._commit(self._slow, [member])
+        await self._commit(self._slow, members)
 
-    def _reroute(self, members: list[Member], route: Route) -> None:
+    def _first_half(self, lane: CommitLane, members: list[Member]) -> list[Member]:
+        """Put off half of a batch with so many locks that it would hold up unrelated rows."""
+        half = len(members) // 2
+        self._most_members = max(half, _SMALL_BATCH)
+        self._queue[:0] = members[half:]
+        lane.sending = members[:half]
+        return members[:half]
+
+    async def _divert(self, members: list[Member], attempts: int) -> bool:
+        """Requeue a quick batch after a lock timeout. False means: send it again as it is."""
+        blocked = members
+        if len(members) > 1:
+            held = await lasting_locks(self._pool)
+            blocked = [x for x in members if are_conflicting(self._locks_of(x).modes, held)]
+        if blocked:
+            for member in blocked:
+                member.route = Route.SLOW
+                member.most_members = maxsize
+            self._requeue(members)
+        elif attempts == 1 and members[0].route is Route.BATCHED:
+            return False  # it has probably queued behind many short commits
+        else:
+            self._halve(members)
+        return True
+
+    def _halve(self, members: list[Member]) -> None:
+        """Requeue a batch as two, in search of the members that have made it fail."""
+        for member in members:
+            member.most_members = (len(members) + 1) // 2
+            if member.route is Route.BATCHED:
+                member.route = Route.PROBE
+        self._requeue(members)
+
+    def _halve_or_reject(self, members: list[Member], error: SomaError) -> None:
+        """Handle an error that may be due to one member, and so must not fail the others."""
+        if len(members) > 1:
+            self._halve(members)
+        else:
+            self._reject(members, error)
+
+    def _requeue(self, members: list[Member]) -> None:
         """Return members that were not applied to the front of the queue."""
         for member in members:
-            member.route = route
             member.footprint = {}
+            self._may_overtake |= member.route is Route.SLOW
         self._queue[:0] = members
-        self._may_overtake |= route is Route.SLOW
 
     async def _may_get_locks(self, deadline: float) -> bool:
         """Return whether a batch that has waited in vain for its locks should be sent again."""
@@ -346,7 +408,7 @@ class Committer:
         return True
 
     async def _send(
-        self, lane: CommitLane, batch: Batch, key_locks: int, tries_flags: bool
+        self, lane: CommitLane, batch: Batch, locks: Locks, tries_flags: bool
     ) -> list[int] | None:
         """See `CommitLane.send`."""
         lane.number += 1  # each attempt has its own, so a fenced one cannot arrive late
@@ -355,7 +417,7 @@ class Committer:
         await self._local.prepare(self._name, batch.members, lane.id, number)
         flags = self.turns.flags_to_try(batch.writes) if tries_flags else ()
         seconds = _lock_seconds(batch.members[0])
-        return await lane.send(batch, batch.locks(key_locks), seconds, flags)
+        return await lane.send(batch, locks, seconds, flags)
 
     def _without_outdated(self, batch: Batch, items: list[int]) -> list[Member]:
         if items != IDS_TAKEN:
@@ -388,8 +450,8 @@ class Committer:
         return left
 
     def _on_rejected(self, lane: CommitLane, members: list[Member], error: SomaError) -> None:
-        if error.kind == STORAGE and len(members) > 1:  # one member's data must not fail the others
-            self._reroute(members, Route.ALONE)
+        if error.kind == STORAGE:
+            self._halve_or_reject(members, error)
             return
         self._reject(members, error)
         if isinstance(error, DatabaseError) and error.state in ("", REPLACED):  # unreachable
@@ -484,7 +546,7 @@ def _lock_seconds(first: Member) -> float:
     """Return how long the batch that starts with a member waits for a lock."""
     if first.route is Route.BATCHED:
         return _BATCH_LOCK_SECONDS
-    if first.route is Route.ALONE:
+    if first.route is Route.PROBE:
         return _PROBE_LOCK_SECONDS
     if first.size > limits.POSTGRES_LARGE_COMMIT_BYTES:
         return _LOCK_SECONDS

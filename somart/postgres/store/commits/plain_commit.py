@@ -33,6 +33,7 @@ from ..connections.connection import (
     ints,
 )
 from ..layout.index_schema import MAINTAINED
+from ..layout.lock_schema import LOCKS_GROUPS
 from ..layout.schema import INSTANCE, VISIBLE
 
 
@@ -47,7 +48,7 @@ def _rows(*types: str) -> str:
 # Arguments are evaluated from left to right, so the timeout applies to the locks. The settings end
 # with the transaction, since a pooler may pass the session on. `PLANS` explains the planner's.
 _LOCK = f"""select where 0 > num_nulls(
-    set_config('lock_timeout', ?::text, true), {MAINTAINED},
+    set_config('lock_timeout', ?::text, true), {MAINTAINED}, {LOCKS_GROUPS},
     case when current_setting('synchronous_commit') = 'off'
         then set_config('synchronous_commit', 'on', true) end,
     set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
@@ -56,9 +57,9 @@ _LOCK = f"""select where 0 > num_nulls(
         select case when e then pg_advisory_xact_lock(l) else pg_advisory_xact_lock_shared(l) end
             is null
         from {_rows("bigint", "boolean")} w(l, e)
-    )
-)"""
-"""Returns no row, which saves sending and decoding one."""
+    )"""
+"""Returns no row, which saves sending and decoding one. A parenthesis is still open."""
+_LOCK_GROUPS = ", soma.lock_groups(?::boolean, ?::bytea[], ?::int[], ?::bytea[])"
 
 _CHECKED = """with given(committer, number, tables) as (select ?::bigint, ?::bigint, ?::int[]),
 checked as materialized (select """
@@ -174,7 +175,12 @@ def lock_query(locks: Locks, seconds: float) -> SqlBuilder:
     """Return the first statement, which waits for each lock for some `seconds`."""
     order = sorted(locks.modes)
     modes = bools([locks.modes[lock] for lock in order])
-    return SqlBuilder(_LOCK, lock_timeout(seconds).encode(), bigints(order).packed, modes.packed)
+    query = SqlBuilder(_LOCK, lock_timeout(seconds).encode(), bigints(order).packed, modes.packed)
+    if locks.needs_groups:
+        excludes_older, *arrays = locks.group_arguments()
+        query.add(_LOCK_GROUPS, bytes([excludes_older]), *arrays)
+    query.add(")")
+    return query
 
 
 def write_query(

@@ -44,13 +44,24 @@ _DEFAULTS = {
 _DATA_ERRORS = ("22", "23", "54", "XX")
 """The SQLSTATE classes that a retry of the same statement would meet again."""
 CANCELED = "57014"
+LOCK_TIMEOUT = "55P03"
 _TOO_MANY_CONNECTIONS = "53300"
-_WRITE_OUTAGES = ("25006", "53100", "55P03", CANCELED, "58030")
+_FULL = (
+    "too many",
+    "connection slots",
+    "no more connections allowed",
+    "client connections exceeded",
+)
+"""How PostgreSQL and PgBouncer reject a further connection. libpq gives no SQLSTATE for that."""
+_WRITE_OUTAGES = ("25006", "53100", LOCK_TIMEOUT, CANCELED, "58030")
 """Read-only, disk full, two timeouts and an I/O error: all nodes meet them alike."""
 _HINTS = {
     "25006": "point the URL at the primary, and make the database writable",
     "42501": "the role needs CREATE on the database, or must own the schemas soma and soma_views",
-    _TOO_MANY_CONNECTIONS: "raise max_connections, lower --database-connections, or use PgBouncer",
+    _TOO_MANY_CONNECTIONS: (
+        "raise max_connections, lower --database-connections, or use PgBouncer with a sufficient "
+        "max_client_conn"
+    ),
 }
 
 _NOT_SERIALIZABLE = "40001"
@@ -205,7 +216,7 @@ def _open(url: DatabaseUrl) -> Blocking:
         lines = str(error).split("\n")
         attempts = [line[2:] for line in lines if line.startswith("- ")] or lines[:1]
         reason = "; ".join(line.rpartition("connection failed: ")[2] for line in attempts)
-        is_full = "too many" in reason or "connection slots" in reason
+        is_full = any(wording in reason for wording in _FULL)
         state = _TOO_MANY_CONNECTIONS if is_full else ""
         raise DatabaseError(url, reason, state, rejected=True) from None
 
@@ -292,7 +303,10 @@ class ConnectionGroup:
 
 
 class Connection:
-    """A connection for one task at a time. It closes itself after any failure or cancellation."""
+    """A connection for one task at a time.
+
+    After a lock timeout it rolls back. After any other failure or cancellation it closes itself.
+    """
 
     def __init__(
         self, url: DatabaseUrl, opened: Blocking, guard: str, group: ConnectionGroup
@@ -356,13 +370,24 @@ class Connection:
             )
         if self not in self._group.members:
             seconds = min(seconds, limits.POSTGRES_SECONDS)
+        results = await self._exchange(guarded, seconds, commits)
+        if isinstance(results, DatabaseError):
+            raise results
+        return [self._rows(result) for n, result in enumerate(results) if n != added]
+
+    async def _exchange(
+        self, statements: Sequence[Statement], seconds: float, commits: bool
+    ) -> list[PGresult] | DatabaseError:
+        """Return the results, or an error that leaves the connection usable. Raise any other."""
         began = trio.current_time()
         try:
             with trio.move_on_at(began + seconds) as self._timeout:
-                await self._send(guarded)
-                return [
-                    self._rows(one) for n, one in enumerate(await self._receive()) if n != added
-                ]
+                await self._send(statements)
+                results = await self._receive()
+                for number, result in enumerate(results):
+                    if result.status == pq.ExecStatus.FATAL_ERROR:
+                        return await self._recover(self._error(result), statements[number:])
+                return results
             waited = self._timeout.deadline - began
             is_canceled = await self._give_up(cancels=not commits)
             reason = f"no response within {waited:.0f} s"
@@ -372,6 +397,15 @@ class Connection:
             if isinstance(error, psycopg.Error | OSError):
                 raise DatabaseError(self._url, "the connection was lost") from None
             raise
+
+    async def _recover(self, error: DatabaseError, skipped: Sequence[Statement]) -> DatabaseError:
+        """End the transaction after a lock timeout, and return that error."""
+        if Prepare in map(type, skipped) or self.is_for_statements:
+            raise error  # `prepared` or the settings would be wrong
+        if self._pg.transaction_status != pq.TransactionStatus.IDLE:
+            await self._send([Statement("rollback")])
+            await self._receive()
+        return error
 
     async def _give_up(self, cancels: bool) -> bool:
         """Cancel a statement that has timed out, which the server would otherwise keep running.
@@ -446,7 +480,9 @@ class Connection:
             elif result.status == pq.ExecStatus.PIPELINE_SYNC:
                 return results
             elif result.status == pq.ExecStatus.FATAL_ERROR:
-                raise self._error(result)
+                if (error := self._error(result)).state != LOCK_TIMEOUT:
+                    raise error
+                results.append(result)
             else:
                 results.append(result)
 

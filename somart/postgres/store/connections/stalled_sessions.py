@@ -1,6 +1,6 @@
-"""Ends the sessions of nodes that vanished with locks of `locks.py` held and a request half sent.
+"""Finds the sessions that keep locks of `locks.py` for long, and ends those of vanished nodes.
 
-The server's own timeout for idle transactions applies only between requests.
+The server's own timeout for idle transactions does not apply while a request is half sent.
 """
 
 from __future__ import annotations
@@ -8,8 +8,13 @@ from __future__ import annotations
 from ....core.errors import SomaError
 from .connection import Pool, Statement
 
-LOCK_TIMEOUT = "55P03"
-"""The SQLSTATE of a statement that may have waited for such a session."""
+_LASTING_LOCKS = Statement("""
+select classid::bigint << 32 | objid::bigint, bool_or(mode = 'ExclusiveLock')
+from pg_locks left join pg_stat_activity using (pid)
+where locktype = 'advisory' and coalesce(xact_start < now() - interval '0.1 s', true)
+    and database = (select oid from pg_database where datname = current_database())
+group by 1
+""")
 
 _END_STALLED = Statement("""
 select pg_terminate_backend(pid) from pg_stat_activity
@@ -19,6 +24,14 @@ where datname = current_database() and usename = current_user and wait_event = '
         where locktype = 'advisory' and classid::bigint >> 16 = x'534F'::int
     )
 """)
+
+
+async def lasting_locks(pool: Pool) -> dict[int, bool]:
+    """Return the locks that slow or prepared transactions hold or await. True means exclusive."""
+    try:
+        return dict((await pool.run(_LASTING_LOCKS))[0])
+    except SomaError:
+        return {}
 
 
 async def end_stalled_sessions(pool: Pool) -> bool:

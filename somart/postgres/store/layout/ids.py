@@ -20,8 +20,8 @@ import trio
 
 from ....core.base import limits
 from ....core.errors import SomaError
-from ..connections.connection import DatabaseError, Pool
-from ..connections.stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
+from ..connections.connection import LOCK_TIMEOUT, DatabaseError, Pool
+from ..connections.stalled_sessions import end_stalled_sessions
 
 _RESERVE = """insert into soma.counters as c values ($1, $2::bigint + $3::bigint)
 on conflict (name) do update set last = greatest(c.last, $3) + $2 returning c.last"""

@@ -7,7 +7,7 @@ of different versions share them, so a changed signature or meaning needs a new 
 from __future__ import annotations
 
 FORMAT = 1
-REVISION = 6
+REVISION = 7
 """Counts the additions within a format. Nodes of an earlier revision ignore them."""
 
 VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"

@@ -23,7 +23,7 @@ from ....core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
 from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
 from ....core.storage.table_writes import TableWrites
 from ....core.txn.transaction import CURRENT, ReadOnlyTransaction
-from ..batches.locks import prefix_of
+from ..batches.locks import scope_of
 from ..cached.cache import Cache, is_enough, observe, version_of
 from ..cached.cached_read import CachedRead
 from ..cached.range_cache import CachedIndex
@@ -404,7 +404,7 @@ class PostgresReader:
             read = self._cached(index, request, wanted)
         if (read := read or fetched) is None:
             raise self._missing(request, wanted, index is not None and self._has_room)
-        read.prefix = prefix_of(read.covered, wanted)
+        read.scope = scope_of(read.covered, wanted, read.has_pending)
         return read
 
     @property
