@@ -14,6 +14,7 @@ from somart import App, SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from somart.core.queries import joins as query_joins
 from somart.core.std import queries
+from somart.postgres.store.statements.handlers import HandlerStatements
 from tests.runtime.policies.read_programs import naive
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.runtime.schema.schema_programs import compiled
@@ -267,13 +268,15 @@ def test_a_join_reads_few_rows_whether_its_value_is_rare_or_common(backend):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
-def test_a_count_through_a_join_reads_only_the_keys_of_the_other_slot(backend):
+def test_a_count_through_a_join_reads_only_the_keys_of_the_other_slot(backend, monkeypatch):
     bodies = tuple(PIPELINES[3].format("own.values", test) for test in RARE)
 
     async def main():
         async with backend.deploy(program(bodies), "2028") as version:
             app = version.app
             results = await outcomes(app, bodies)
+            # A statement would send this small range whole, with the rows that it refers to.
+            monkeypatch.setattr(HandlerStatements, "submit", lambda *_: False)
             with call_scope("A", "h0", PYTHON, Identity("ann")) as call:
                 count = await app.run(app.A, True, app.A.h0, ["IS", 0])
             assert call.rows_read <= 5  # the size, two keys and their counts
