@@ -9,20 +9,15 @@ and §4.3).
 from __future__ import annotations
 
 from collections.abc import Callable, Container
+from functools import partial
 
 from ..core.protocols.wire.io_actions import LogLine, Output, Send
 from ..core.protocols.wire.raft_messages import RaftAnnouncement
 from .membership.member_table import REMOVED
-from .raft.autopilot import DesiredConfiguration, next_change
+from .raft.autopilot import RESPONSIVE_HEARTBEATS, DesiredConfiguration, has_caught_up, next_change
 from .raft.service import ConsensusService
 from .replication.core import ClusterCore
 from .replication.version_vector import member_of
-
-RESPONSIVE_HEARTBEATS = 3
-"""A voter that responded within this many heartbeats is considered responsive."""
-
-MAX_LEARNER_LAG = 100
-"""The number of entries by which a learner may lag and still count as caught up."""
 
 
 class VoterManager:
@@ -43,6 +38,8 @@ class VoterManager:
         self._replicas = replicas
         self._emit = emit
         self._remains_voter = True
+        self._catch_up_index = 0
+        """The commit index at the previous `reconcile`, which a learner needs to get a vote."""
         self._leavers: dict[str, None] = {}
         """The members that have asked to give up their vote."""
         self.identities: dict[str, str] = {}
@@ -162,12 +159,13 @@ class VoterManager:
         A node that is not in the Raft group yet announces itself again instead.
         """
         raft = self._service.raft
+        catch_up_index, self._catch_up_index = self._catch_up_index, raft.commit
         if not self._service.leads:
             if raft.node not in raft.configuration.members():
                 for peer in self._core.context.linked:
                     self.greet(peer)
             return
-        desired = self._desired_configuration()
+        desired = self._desired_configuration(catch_up_index)
         if desired is None or not self._has_quorum_for(desired):
             return
         voters_change = set(desired.voters) != set(raft.configuration.voters)
@@ -179,7 +177,7 @@ class VoterManager:
             voters = ", ".join(sorted(map(member_of, desired.voters)))
             self._emit(LogLine(f"cluster: changing voters to {voters}"))
 
-    def _desired_configuration(self) -> DesiredConfiguration | None:
+    def _desired_configuration(self, catch_up_index: int) -> DesiredConfiguration | None:
         """Return the next configuration that the membership calls for, or None for no change."""
         raft, members = self._service.raft, self._core.membership.members
         present = {
@@ -194,11 +192,7 @@ class VoterManager:
             if member_of(identity) in members
             and members[member_of(identity)].state.status == REMOVED
         }
-
-        def caught_up(identity: str) -> bool:
-            progress = raft.progress.get(identity)
-            return progress is not None and progress.match + MAX_LEARNER_LAG >= raft.log.last
-
+        caught_up = partial(has_caught_up, raft, catch_up_index)
         leaving = self._next_leaver()
         return next_change(
             raft.configuration, present, gone, member_of, caught_up, self._replicas, leaving

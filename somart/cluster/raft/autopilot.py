@@ -10,6 +10,10 @@ from collections.abc import Callable, Mapping, Set
 from typing import NamedTuple
 
 from ...core.protocols.wire.raft_messages import Configuration
+from .core import Raft
+
+RESPONSIVE_HEARTBEATS = 3
+"""A member that responded within this many heartbeats is considered responsive."""
 
 
 class DesiredConfiguration(NamedTuple):
@@ -17,6 +21,20 @@ class DesiredConfiguration(NamedTuple):
 
     voters: tuple[str, ...]
     learners: tuple[str, ...]
+
+
+def has_caught_up(leader: Raft, index: int, learner: str) -> bool:
+    """Return whether a learner could vote without delaying commits (Ongaro's thesis, §4.2.1).
+
+    `index` is a recent commit index. The number of missing entries would say nothing: a short log
+    may follow a snapshot of any size.
+    """
+    progress = leader.progress.get(learner)
+    if progress is None or progress.state != "replicate":
+        return False
+    since = leader.now - RESPONSIVE_HEARTBEATS * leader.config.heartbeat_ms
+    required = max(index, leader.log.last_configuration_index)
+    return progress.match >= required and progress.last_contact >= since
 
 
 def next_change(

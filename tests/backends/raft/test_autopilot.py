@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from somart.cluster.raft.autopilot import next_change
+from somart.cluster.raft.autopilot import has_caught_up, next_change
 from somart.cluster.replication.version_vector import member_of
 from somart.core.protocols.wire.raft_messages import Configuration
+from tests.backends.raft.service_cluster import World
 
 Pair = tuple[str, str]  # voters and learners, with blanks between them; "a" is short for "a~1"
 
@@ -98,3 +99,22 @@ def test_configuration_changes_converge() -> None:
         assert now[0]
         assert steps < 12
     assert (sorted(now[0].split()), now[1]) == (["a", "b~2", "d", "e"], "f")
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_learner_has_caught_up_only_with_all_data_and_while_it_responds(seed):
+    world = World(("a",), seed)
+    world.until(lambda: world.leader() is not None)
+    leader = world.nodes["a"]
+    raft = leader.service.raft
+    for number in range(200):
+        leader.tables.write("t", f"k{number}", ("v", "string", 0, 0), 1)
+    world.until(leader.service.empty_log)
+    world.add("b")
+    world.loss = 0.05
+    assert raft.change_configuration(("a",), ("b",), world.now)
+    world.until(lambda: has_caught_up(raft, raft.commit, "b"))
+    assert len(world.nodes["b"].disk.stored_rows("t")) == 200
+    world.isolate("b")
+    world.run(500)
+    assert not has_caught_up(raft, raft.commit, "b")
