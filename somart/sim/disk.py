@@ -189,9 +189,9 @@ class SimulatedDisk:
 
     def _store(self, changes: Changes) -> None:
         self.writes += 1
-        for (name, key), row in changes.items():
+        for (name, _), row in changes.items():
             if name == STEPS and row is not None:
-                self._swap_tables(key, row[1])
+                self._swap_tables(row[0], row[1])
         for (name, key), row in changes.items():
             if name == STEPS:
                 continue

@@ -204,7 +204,7 @@ class IdAllocator:
             counter.frontier = counter.stored_ceiling + 1
             self._leave_block_for_rollback(counter)
         self._retired_in_this_run.add(name)
-        ticket = self._record(self._all_rows())
+        ticket = self._record(self._rows_of([name]))
         if then is not None:
             self._store.on_durable(ticket, then)
 
@@ -326,7 +326,7 @@ class IdAllocator:
         """
         if self._unsaved:
             self._unsaved = False
-            rows = {**self._all_rows(), **rows}
+            rows = {**self._rows_of(self._counters), **rows}
 
         def callback(ok: bool) -> None:
             if not ok:
@@ -336,13 +336,14 @@ class IdAllocator:
         self._store.on_durable(ticket, callback)
         return ticket
 
-    def _all_rows(self) -> dict[tuple[str, str], str | None]:
-        """Return the rows of the whole allocation state."""
+    def _rows_of(self, names: Iterable[str]) -> dict[tuple[str, str], str | None]:
+        """Return the rows of this node's allocation state for some counters."""
         rows: dict[tuple[str, str], str | None] = {
             (TABLE, "founder"): "1" if self._holds_frontiers else None,
             (TABLE, "region"): None if self._region is None else json.dumps(self._region),
         }
-        for name, counter in self._counters.items():
+        for name in names:
+            counter = self._counters[name]
             rows[TABLE, f"frontier/{name}"] = str(counter.frontier) if counter.frontier else None
             rows[TABLE, f"reserve/{name}"] = (
                 str(counter.region_next) if counter.region_next else None

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import TYPE_CHECKING, Protocol
 
@@ -20,6 +22,28 @@ from ..raft.snapshot_chunks import SnapshotRow
 if TYPE_CHECKING:
     from ...core.backends.sqlite.database import Row as StoredRow
     from ...core.backends.tables.disk_table import RowStore
+
+SMALL_TABLE_ROWS = 256
+SMALL_TABLE_BYTES = 128 * 1024
+"""Up to these sizes, a snapshot overwrites a table's rows instead of swapping in a staging table.
+SQLite scans its whole schema to create or drop a table, so staging all of them is quadratic.
+"""
+
+
+@dataclass(slots=True)
+class _BufferedRows:
+    """The rows that a snapshot has brought for one table, and that are not on disk."""
+
+    rows: dict[Key, Row] = field(default_factory=dict)
+    size: int = 0
+
+    def add(self, key: Key, row: Row) -> None:
+        self.rows[key] = row
+        self.size += len(str(key)) + len(row[0])
+
+    @property
+    def is_small(self) -> bool:
+        return len(self.rows) <= SMALL_TABLE_ROWS and self.size <= SMALL_TABLE_BYTES
 
 
 class StrongTableStorage(Protocol):
@@ -52,8 +76,8 @@ class StrongTables:
         self.tables: dict[str, Table] = {}
         self._storage = storage
         self._rows: Changes = {}
-        self._staged: list[SnapshotRow] = []
-        """The staged rows of a snapshot, if there is no disk."""
+        self._buffered: defaultdict[str, _BufferedRows] = defaultdict(_BufferedRows)
+        """A snapshot's rows of small tables, or of all tables if there is no disk."""
         self._staging: dict[str, None] = {}
         """The names of the tables that have a staging table."""
 
@@ -170,23 +194,32 @@ class StrongTables:
 
         `begin` marks the first rows of a snapshot.
         """
-        rows = [snapshot_row for snapshot_row in rows if not self._merge_histories(snapshot_row)]
-        if (storage := self._durable_storage()) is None:
-            self._staged = [*rows] if begin else [*self._staged, *rows]
-            return {}
-        changes: Changes = {}
-        if begin:
-            self._staging = {}
-            for existing in self.tables.values():
+        storage = self._durable_storage()
+        changes = self.give_up() if begin else {}
+        if begin and storage is not None:
+            for existing in filter(_is_large, self.tables.values()):
                 self._begin(existing, changes)
+        received: dict[str, Table] = {}
         for name, key, row in rows:
+            if self._merge_histories((name, key, row)):
+                continue
             table = self.tables.get(name) or self._unknown(name, isinstance(key, int))
             if table is not None:
-                if name not in self._staging:
-                    self._begin(table, changes)
-                entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
-                changes[name + NEXT, key] = storage.stored_form(table, key, entry, row)
+                received[name] = table
+                self._buffered[name].add(key, row)
+        if storage is not None:
+            for name, table in received.items():
+                if name in self._staging or not self._buffered[name].is_small:
+                    self._stage_on_disk(table, storage, changes)
         return changes
+
+    def _stage_on_disk(self, table: Table, storage: StrongTableStorage, changes: Changes) -> None:
+        """Add the changes that move a table's buffered rows to its staging table."""
+        if table.name not in self._staging:
+            self._begin(table, changes)
+        for key, row in self._buffered.pop(table.name).rows.items():
+            entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
+            changes[table.name + NEXT, key] = storage.stored_form(table, key, entry, row)
 
     def _merge_histories(self, snapshot_row: SnapshotRow) -> bool:
         """Merge a snapshot row at once if it belongs to a history, and return whether it does.
@@ -208,35 +241,43 @@ class StrongTables:
 
     def give_up(self) -> Changes:
         """Discard the staged rows, and return the changes to store."""
-        self._staged = []
+        self._buffered.clear()
         staging, self._staging = self._staging, {}
         return {(STEPS, name): staging_step(name, "give up") for name in staging}
 
     def install(self, revision: int) -> Changes:
         """Replace all rows with the staged ones, which must already be stored.
 
-        Returns the changes to store together with the snapshot's state.
+        Returns the changes to store together with the snapshot's state and the next `take_rows`.
         """
-        if (storage := self._durable_storage()) is None:
-            staged, self._staged = self._staged, []
-            self.replace(staged, revision)
-            return {}
-        self._rows = {}
         staging, self._staging = self._staging, {}
+        self._rows = {
+            (name, key): row for (name, key), row in self._rows.items() if name not in staging
+        }
         for name, table in self.tables.items():
-            if name not in staging:  # created since, so it is empty in the snapshot
-                self._drop_all_but({}, table, revision)
-                continue
-            rows = storage.successor(table)
-            assert isinstance(table, StoredTable)
-            assert rows is not None, "the staging table must exist"
-            table.replace(rows, revision, self._keepalive)
-        return {(STEPS, name): staging_step(name, "take") for name in staging}
+            self._keepalive()
+            if name in staging:
+                self._swap_in(table, revision)
+            else:
+                self._overwrite(table, self._buffered[name].rows, revision)
+        self._buffered.clear()
+        # The same write may begin another snapshot, whose steps must not replace these.
+        return {(STEPS, name + NEXT): staging_step(name, "take") for name in staging}
 
-    def _drop_all_but(self, retained: Mapping[Key, Row], table: Table, revision: int) -> None:
+    def _swap_in(self, table: Table, revision: int) -> None:
+        assert self._storage is not None
+        rows = self._storage.successor(table)
+        assert isinstance(table, StoredTable)
+        assert rows is not None, "the staging table must exist"
+        table.replace(rows, revision, self._keepalive)
+
+    def _overwrite(self, table: Table, rows: Mapping[Key, Row], revision: int) -> None:
         table.ready()
-        for key in [key for key, _ in table.scan() if key not in retained]:
+        for key in [key for key, _ in table.scan() if key not in rows]:
             self.write(table.name, key, None, revision)
+        table.invalidate_key_order()
+        for key, row in with_keepalive(rows.items(), self._keepalive):
+            self.write(table.name, key, row, revision)
 
     def dump(self) -> Iterable[tuple[str, Key, Row]]:
         """Yield all rows of all tables, ordered by table name."""
@@ -246,17 +287,13 @@ class StrongTables:
             for key, entry in table.scan():
                 yield name, key, row_of(entry)
 
-    def replace(self, rows: Iterable[tuple[str, Key, Row]], revision: int) -> None:
-        """Replace all rows with those of a snapshot."""
-        retained: dict[str, dict[Key, Row]] = {}
-        for name, key, row in rows:
-            retained.setdefault(name, {})[key] = row
-        for name, table in self.tables.items():
-            self._drop_all_but(retained.get(name, {}), table, revision)
-        self.expect(set(retained))
-        for name, wanted in retained.items():
-            for key, row in with_keepalive(wanted.items(), self._keepalive):
-                self.write(name, key, row, revision)
+
+def _is_large(table: Table) -> bool:
+    """Return whether deleting a table's rows one by one could block the node."""
+    stored = table.stored_rows
+    if table.loading and stored is not None:  # counting its rows would load them
+        return len(stored.keys(None, SMALL_TABLE_ROWS + 1, False, 0)) > SMALL_TABLE_ROWS
+    return not table.resident or table.total() > SMALL_TABLE_ROWS
 
 
 def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iterator[SnapshotRow]:

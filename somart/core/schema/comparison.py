@@ -46,9 +46,10 @@ _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("m
 def differences(old: Schema, new: Schema) -> list[Difference]:
     """Return everything that `new` would lose or misread of data that `old` has stored."""
     found: list[Difference] = []
+    job_stems = continued_jobs(old, new)
     for name, before in old.tables.items():
         if before.kept:
-            found += _of_table(old, new, name, before)
+            found += _of_table(old, new, name, before, job_stems)
             found += file_differences(old, new, name)
     names = (
         {key: f"{key.rpartition('.')[0]}.{t.name}" for key, t in s.tables.items()}
@@ -69,7 +70,9 @@ def is_validated_later(old: Schema, change: Difference) -> bool:
     return change.harm == CONSTRAINS and is_tolerated
 
 
-def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Difference]:
+def _of_table(
+    old: Schema, new: Schema, name: str, before: Table, job_stems: dict[str, str]
+) -> Iterator[Difference]:
     after = new.tables.get(name)
     if after is None:
         yield _gone(old, new, name, before)
@@ -101,7 +104,7 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after, _steps_of(new, after))
     else:
-        yield from job_differences(old, new, name, continued_jobs(old, new))
+        yield from job_differences(old, new, name, job_stems)
     if before.workflow or before.kind == JOBS:
         yield from claim_differences(old, new, name)
     yield from _of_counters(old, new, name)

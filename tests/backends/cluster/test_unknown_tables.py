@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
 from somart.cluster.engine import ClusterEngine
 from somart.cluster.raft.proposal import Key, Row
-from somart.cluster.raft.service import ConsensusService
 from somart.cluster.strong.tables import StrongTables
 from somart.core.bus.program_fingerprint import difference, digests_of
 from tests.support.engine_shells import Bystander
@@ -52,7 +51,7 @@ class LogFollower:
     def __init__(self, spec: ProgramSpec, data: Path | None) -> None:
         self.engine = ClusterEngine(spec, "n1", data, host=Bystander())
         self.app = App(spec, self.engine)
-        self.engine.log.service = cast(ConsensusService, object())  # rows come from a group only
+        self.engine.log.service = Mock(keepalive_messages=lambda _: [])  # rows need a group
 
     def write(self, rows: Sequence[tuple[str, Key, Row | None]]) -> None:
         for table, key, row in rows:
@@ -99,19 +98,24 @@ def test_unknown_rows_survive_a_rollback_to_the_old_version(tmp_path: Path) -> N
         node.close()
 
 
+def install(tables, rows, revision):
+    tables.stage(rows, begin=True)
+    tables.install(revision)
+
+
 @pytest.mark.parametrize("stored", [True, False])
 def test_a_snapshot_includes_unknown_tables(tmp_path: Path, stored: bool) -> None:
     node = LogFollower(OLD, tmp_path if stored else None)
-    node.engine.log.tables.replace(ROWS, 5)
+    install(node.engine.log.tables, ROWS, 5)
     assert node.rows() == ROWS
-    node.engine.log.tables.replace(ROWS[:1], 6)
+    install(node.engine.log.tables, ROWS[:1], 6)
     assert node.rows() == ROWS[:1]
     node.close()
 
 
 def test_rows_are_skipped_without_a_table_factory() -> None:
     tables = StrongTables()
-    tables.replace(ROWS, 1)
+    install(tables, ROWS, 1)
     assert list(tables.dump()) == []
     assert tables.next_key("Bank.owners#log") == 1
 

@@ -79,7 +79,7 @@ def test_an_incomplete_snapshot_changes_nothing(tmp_path: Path, given_up: bool) 
         node.database.close()
         node = BareTables(tmp_path)
     assert node.rows() == before
-    assert len(tables_of(node)) == 4
+    assert len(tables_of(node)) == 3
     while node.database.purge_replaced_rows():
         pass
     assert tables_of(node) == ["C.data", "C.data#log"]
@@ -139,3 +139,36 @@ def test_large_rows_that_were_replaced_are_deleted_a_few_at_a_time(tmp_path: Pat
         assert node.database.purge_replaced_rows()
     assert sorted(set(left)) == [1, 3, 5, 7]
     node.database.close()
+
+
+def stored_rows(node, folder):
+    node.database.close()
+    reopened = BareTables(folder)
+    rows = reopened.rows()
+    reopened.database.close()
+    return rows
+
+
+def test_small_tables_are_replaced_without_changing_the_sql_schema(tmp_path):
+    node = BareTables(tmp_path)
+    node.write(3)
+    node.tables.write("C.data", "k0", None, 2)  # not stored yet
+    version = node.database._connection.pragma("schema_version")
+    node.database.write(node.tables.stage([*NEW[:9], *LOG], True))
+    node.database.write(node.tables.install(7) | node.tables.take_rows())
+    assert node.database._connection.pragma("schema_version") == version
+    assert stored_rows(node, tmp_path) == sorted([*NEW[:9], *LOG], key=str)
+
+
+@pytest.mark.parametrize("before", [0, 3, 600])
+@pytest.mark.parametrize("after", [0, 3, 600])
+def test_the_transfers_before_and_after_a_snapshot_leave_it_intact(tmp_path, before, after):
+    node = BareTables(tmp_path)
+    node.write(before)
+    node.stage()
+    node.database.write(node.tables.stage([], True))
+    for start in range(0, after, 100):
+        node.database.write(node.tables.stage(NEW[start : min(after, start + 100)], False))
+    changes = node.tables.install(7) | node.tables.stage(NEW[-300:], True)
+    node.database.write(changes | node.tables.take_rows())
+    assert stored_rows(node, tmp_path) == NEW[:after]
