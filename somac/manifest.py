@@ -141,6 +141,7 @@ class ServeSection(Frozen):
     * `max_rows_read`: the rows that one transaction of a call may read.
     * `max_running`: the concurrent calls of each handler.
     * `queue_timeout`: the seconds that a call may wait for others.
+    * `max_connections`: the open HTTP connections of a process, apart from streams.
     * `max_streams`: the open event streams of a process, and likewise its WebSockets.
     * `complete`: whether a deploy completes by itself ("auto") or only by a command ("manual").
     * `complete_after`: the seconds without another version after which it does so by itself.
@@ -163,6 +164,7 @@ class ServeSection(Frozen):
     max_rows_read: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     max_running: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     queue_timeout: Positive = None
+    max_connections: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     max_streams: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     complete: Annotated[str | None, _one_of("auto", "manual")] = None
     complete_after: Positive = None

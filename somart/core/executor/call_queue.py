@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from .app import App, BoundHandler
 
 FULL, TIMEOUT, DISCONNECTED = "full", "timeout", "disconnected"
+CONNECTIONS = "connections"
 
 RUNNING, RUNNING_WITH_WAITS, RUNNING_LONG = 128, 1024, 16
 """The concurrent calls of a handler that awaits only memory, which are enough to fill a group
@@ -47,7 +48,7 @@ _SHORT_BACKLOG = 32
 
 
 class Overloaded(Exception):
-    """A call was rejected without any effect, because of FULL, TIMEOUT or DISCONNECTED."""
+    """A call was rejected without any effect: FULL, TIMEOUT, DISCONNECTED or CONNECTIONS."""
 
     def __init__(self, reason: str) -> None:
         super().__init__("the server is overloaded: retry later")
@@ -120,7 +121,7 @@ class CallQueue:
 
     def __init__(self, app: App, running: int | None = None) -> None:
         self.queued = self._bytes = 0
-        self.rejected = Counter(dict.fromkeys((FULL, TIMEOUT, DISCONNECTED), 0))
+        self.rejected = Counter(dict.fromkeys((FULL, TIMEOUT, DISCONNECTED, CONNECTIONS), 0))
         self.has_new_clients = False
         """Set by the server for each connection, since more may be waiting to be accepted."""
         self._app = app

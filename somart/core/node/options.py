@@ -408,6 +408,8 @@ def limits_of(declared: ServeSpec) -> ServeLimits:
     found = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
     if declared.queue_timeout is not None:
         found = replace(found, queue_seconds=declared.queue_timeout)
+    if declared.max_connections is not None:
+        found = replace(found, connections=declared.max_connections)
     if declared.max_streams is not None:
         found = replace(found, streams=declared.max_streams)
     if declared.max_body is not None:

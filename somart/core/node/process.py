@@ -23,6 +23,7 @@ from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
 from ..http.auth.secrets import MissingSecret
+from ..http.messages.limits import DEFAULT_LIMITS
 from ..http.servers.application import STARTING, SiteOptions, served_cell
 from ..http.servers.server import HttpServer
 from ..operations.access_log import LogFile, ServerLog
@@ -173,10 +174,12 @@ def _within_open_files(spec: ProgramSpec, options: ServeOptions, log: ServerLog)
     """Allow only as many streams as leave descriptors for requests, the data and the bus."""
     cell, wanted = served_cell(spec), options.limits.streams
     kinds = 1 + (cell is not None and websocket_port(cell, options) is not None)
-    reserved = 2 * options.limits.connections
+    reserved = 2 * max(options.limits.connections, DEFAULT_LIMITS.connections)
     allow_open_files(reserved + kinds * wanted)
     if (files := soft_limit("NOFILE")) is None or files >= reserved + kinds * wanted:
         return options
+    if 2 * (spec.manifest.serve.max_connections or 0) > files:
+        log.line(f"warning: {files} open files are too few for max_connections: raise `ulimit -Hn`")
     streams = min(wanted, max(files - reserved, files // 2) // kinds)
     if spec.manifest.serve.max_streams and streams < wanted:
         log.line(f"warning: {files} open files allow only {streams} streams: raise `ulimit -Hn`")

@@ -218,16 +218,53 @@ def test_a_running_handler_has_no_deadline() -> None:
     run(test)
 
 
-def test_connections_beyond_the_limit_are_rejected() -> None:
+def test_connections_beyond_the_limit_are_rejected(monkeypatch) -> None:
     async def test() -> None:
         async with serving(limits=ServeLimits(connections=2)) as server:
             clients = [server.client() for _ in range(2)]
             for client in clients:
-                await client.ask("GET", "/add/1/2")
-            assert (await server.client().answer())[0] == 503
+                await client.send(b"GET /add")
+            await trio.testing.wait_all_tasks_blocked()
+            lines = []
+            monkeypatch.setattr(type(server.site.log), "line", lambda _, line: lines.append(line))
+            for _ in range(3):
+                assert (await server.client().answer())[0] == 503
+            assert +server.site.queue.rejected == {"connections": 3}
+            assert ["max_connections" in line for line in lines] == [True]
             await clients[0].stream.aclose()
             await trio.testing.wait_all_tasks_blocked()
             assert (await server.client().ask("GET", "/add/1/2"))[0] == 200
+
+    run(test)
+
+
+def test_a_full_server_closes_the_connection_that_was_idle_the_longest():
+    async def test():
+        async with serving(limits=ServeLimits(connections=4)) as server:
+            regular = server.client()
+            visitors = []
+            for _ in range(20):
+                assert (await regular.ask("GET", "/add/1/2"))[0] == 200
+                visitors.append(server.client())
+                assert (await visitors[-1].ask("GET", "/add/1/2"))[0] == 200
+            with trio.fail_after(2):
+                for visitor in visitors[:-3]:
+                    assert await visitor.stream.receive_some() == b""
+            for visitor in visitors[-3:]:
+                assert (await visitor.ask("GET", "/add/1/2"))[0] == 200
+
+    run(test)
+
+
+def test_a_request_that_crosses_the_eviction_of_its_connection_is_served():
+    async def test():
+        async with serving(limits=ServeLimits(connections=2)) as server:
+            clients = []
+            for _ in range(3):
+                clients.append(server.client())
+                await clients[-1].ask("GET", "/add/1/2")
+            status, headers, _ = await clients[0].ask("GET", "/nap/5000")
+            assert (status, headers["connection"]) == (200, "close")
 
     run(test)
 
@@ -250,7 +287,8 @@ def test_streams_have_their_own_limit():
 def test_probes_are_served_beyond_the_connection_limit():
     async def test():
         async with serving(limits=ServeLimits(connections=1, probe_connections=2)) as server:
-            await server.client().ask("GET", "/add/1/2")
+            await server.client().send(b"GET /add")
+            await trio.testing.wait_all_tasks_blocked()
             silent = [server.client() for _ in range(5)]
             for probe in ("health", "ready"):
                 assert (await server.client().ask("GET", f"/__soma/{probe}"))[0] == 200

@@ -43,7 +43,10 @@ class ServeLimits:
     """The socket reads before yielding to other tasks: a few milliseconds of small requests."""
 
     connections: int = 960
-    """The number of open connections (else 503), below the usual limit of 1024 open files."""
+    """The number of open connections, below the usual limit of 1024 open files.
+
+    Another replaces the oldest idle connection, or gets 503. Set by `[serve] max_connections`.
+    """
 
     streams: int = 10_000
     """The number of event streams (else 503), and of WebSockets. They are not `connections`."""
@@ -70,7 +73,7 @@ class ServeLimits:
     """
 
     newcomer_seconds: float = 1.0
-    """The time for the first byte from a client that connected just before shutdown."""
+    """The time for the first byte on a connection that is evicted, or new at shutdown."""
 
     reap_seconds: float = 0.25
     """The interval between deadline checks. One sweep is cheaper than a timer per request."""

@@ -24,6 +24,7 @@ from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pip
 from .sse import EventStream
 
 if TYPE_CHECKING:
+    from collections import OrderedDict
     from collections.abc import Sequence
 
     from ...executor.app import BoundHandler
@@ -48,6 +49,8 @@ class ConnectionHost(Protocol):
     limits: ServeLimits
     commit_waiter: CommitWaiter
     streams: set[HttpConnection]
+    evicted: set[HttpConnection]
+    idle_order: OrderedDict[HttpConnection, None]
     stopping: bool
     now: float
 
@@ -115,6 +118,13 @@ class HttpConnection:
             self._running, self._postponed = None, False
             self._server.site.queue.release(self._permit)
 
+    @property
+    def awaits_first_request(self) -> bool:
+        """Whether this idle connection is so new that a request is probably on its way."""
+        limits = self._server.limits
+        idle_since = self.deadline - limits.idle_seconds
+        return self._fresh and self._server.now < idle_since + limits.newcomer_seconds
+
     async def _end(self) -> None:
         """After a deadline or at shutdown, respond to the requests that have fully arrived."""
         self._postponed = False
@@ -143,7 +153,7 @@ class HttpConnection:
         server, parser = self._server, self._parser
         while True:
             if not parser.receiving:
-                if server.stopping:
+                if server.stopping or self in server.evicted:
                     return
                 self._idle()
             elif self.deadline is math.inf:
@@ -170,8 +180,12 @@ class HttpConnection:
 
     def _idle(self) -> None:
         """Mark the connection as idle and start the idle timeout."""
+        server = self._server
         self.idle = True
-        self.deadline = self._server.now + self._server.limits.idle_seconds
+        self.deadline = server.now + server.limits.idle_seconds
+        if self in server.idle_order:
+            del server.idle_order[self]
+        server.idle_order[self] = None
 
     # --- inline, outside the task -----------------------------------------------------------------
 
@@ -205,7 +219,7 @@ class HttpConnection:
     def _begin(self, request: Request, postpone: Postpone | None) -> int:
         """Run the handler inline if that requires no waiting."""
         server = self._server
-        if not request.keep_alive or server.stopping:
+        if not request.keep_alive or server.stopping or self in server.evicted:
             return LEAVE
         started, alone = self._permit.began, server.commit_waiter.is_alone(self)
         ended = server.site.attempt(request, self._pipe.address, postpone)
@@ -303,6 +317,7 @@ class HttpConnection:
         parser = self._parser
         self.deadline = math.inf
         self.idle = False
+        last = last or self in self._server.evicted
         while parser.requests:
             request = parser.requests.popleft()
             ends = (last or parser.upgrade) and not parser.requests
@@ -341,6 +356,7 @@ class HttpConnection:
             keep_alive = False
         elif is_stream:
             server.streams.add(self)
+            server.evicted.discard(self)
             if isinstance(response, StreamedResponse):
                 await self._send_body((request, response, started), False)
             else:

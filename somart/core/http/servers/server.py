@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import time
+from collections import OrderedDict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 import trio
 
-from ...base.listeners import RetryingListener
+from ...base.listeners import WARNING_SECONDS, RetryingListener
 from ...base.url_credentials import without_secret_parameters
 from ...context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
+from ...executor.call_queue import CONNECTIONS, Overloaded
 from ..messages.limits import ServeLimits
 from ..messages.message import Request, Response, encode
 from ..messages.request_parser import RequestParser
@@ -42,6 +45,11 @@ class HttpServer:
         self._poller: Poller | None = None
         self._connections: set[HttpConnection] = set()
         self.streams: set[HttpConnection] = set()
+        self.evicted: set[HttpConnection] = set()
+        """The connections that have made room for others, and serve at most one more request."""
+        self.idle_order: OrderedDict[HttpConnection, None] = OrderedDict()
+        """The connections by when they last became idle. Some may be busy again."""
+        self._warned_at = -math.inf
         self._reserved: dict[trio.CancelScope, None] = {}
         self._accepting = trio.CancelScope()
         self._all_gone = trio.Event()
@@ -160,7 +168,8 @@ class HttpServer:
         pipe = pipe_for(stream, self._poller)
         connection = HttpConnection(self, pipe)
         try:
-            if len(self._connections) - len(self.streams) >= self.limits.connections:
+            counted = len(self._connections) - len(self.streams) - len(self.evicted)
+            if counted >= self.limits.connections and not self._make_room():
                 await self._serve_probe(pipe)
                 return
             self._connections.add(connection)
@@ -170,9 +179,48 @@ class HttpServer:
         finally:
             self._connections.discard(connection)
             self.streams.discard(connection)
+            self.evicted.discard(connection)
+            self.idle_order.pop(connection, None)
             if self.stopping and not self._connections:
                 self._all_gone.set()
             await pipe.close()
+
+    def _make_room(self) -> bool:
+        """Evict the connection that has been idle the longest, and return whether there was one."""
+        oldest = self._oldest_idle()
+        if oldest is None or len(self.evicted) >= self.limits.connections:
+            return False
+        # Its client may just be sending a request, and after a reset could not know whether that
+        # ran. So it stays open for a moment, unless that would take too many descriptors.
+        if len(self.evicted) < self.limits.connections // 2:
+            oldest.deadline = trio.current_time() + self.limits.newcomer_seconds
+        elif oldest.awaits_first_request:
+            return False
+        else:
+            oldest.scope.cancel()
+        del self.idle_order[oldest]
+        self.evicted.add(oldest)
+        return True
+
+    def _oldest_idle(self) -> HttpConnection | None:
+        while self.idle_order:
+            oldest = next(iter(self.idle_order))
+            if oldest.idle:
+                return oldest
+            del self.idle_order[oldest]
+        return None
+
+    def _report_rejection(self) -> None:
+        """Count a rejected connection, and log a warning unless there was one recently."""
+        queue = self.site.queue
+        queue.count_rejection(Overloaded(CONNECTIONS))
+        if self.now - self._warned_at >= WARNING_SECONDS:
+            self._warned_at = self.now
+            self.site.log.line(
+                f"warning: all {self.limits.connections} connections are busy, so new ones get 503 "
+                f"({queue.rejected[CONNECTIONS]} so far): add nodes, or raise "
+                "[serve] max_connections in soma.toml"
+            )
 
     async def _serve_probe(self, pipe: Pipe) -> None:
         """Serve one request beyond the connection limit: a probe gets its response, others 503."""
@@ -180,6 +228,7 @@ class HttpServer:
         if request is not None and request.path in _PROBES:
             response = await self.site.respond(request, pipe.local, pipe.address)
         else:
+            self._report_rejection()
             response = rejection_reply(503, "too many connections", headers=RETRY_LATER)
             if request is not None:
                 self.site.add_common_headers(request, response)
