@@ -12,6 +12,7 @@ from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.errors import SomaError
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
+from ..core.http.auth.retired_secrets import mark_in_use
 from ..core.http.auth.session_keys import SessionKeyRing
 from ..core.http.servers.application import JOIN_SECONDS, NodeStatusSource
 from ..core.node.backend_interface import StartupError
@@ -132,7 +133,10 @@ class ClusterBackend:
         """Return the credentials. A secret that this node generated is shared with its peers."""
         data, secret = self._options.data, self._options.cluster.secret
         credentials = credentials_of(self._spec, data, secret, log=self._log.line)
+        self._links.session_keys = credentials.retired
         if own := credentials.own_secret:
+            if self._options.cluster.insecure:  # anyone may learn it, so it must not outlive that
+                mark_in_use(data, False)
             ring = SessionKeyRing(own, data, credentials.sessions, self._member.clock.wall)
             self._links.session_keys = ring
             if self._is_alone_on_etcd() and starts_sessions(self._spec):

@@ -11,6 +11,7 @@ from ..core.protocols.wire.messages import EncryptedTables, Message, SessionKeys
 
 if TYPE_CHECKING:
     from ..core.bus.server import BusDriver
+    from ..core.http.auth.retired_secrets import RetiredKeyRing
     from ..core.http.auth.session_keys import SessionKeyRing
     from .strong.raft_driver import RaftSequencer
 
@@ -33,8 +34,8 @@ class MemberLinks:
         self._raft = raft
         self._check_peer = check_peer
         self._log = log
-        self.session_keys: SessionKeyRing | None = None
-        """None if the secret is configured, or the program has no sessions."""
+        self.session_keys: SessionKeyRing | RetiredKeyRing | None = None
+        """None with `[auth] secret`, or if the program has no sessions."""
         self._features: dict[str, tuple[str, ...]] = {}
         """The protocol features of each connected peer."""
         self._outputs: list[Output] = []
@@ -70,7 +71,7 @@ class MemberLinks:
                 self._log(f"warning: cannot store the cluster's session secrets: {error}")
 
     def _send_keys(self, peers: Iterable[str]) -> None:
-        if self.session_keys is not None:
+        if self.session_keys is not None and self.session_keys.keys:
             self._send(peers, SESSION_KEYS, SessionKeys(self.session_keys.keys))
 
     def _send_encrypted_tables(self, peers: Iterable[str]) -> None:

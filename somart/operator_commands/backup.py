@@ -232,7 +232,9 @@ def restore_data(file: str, data: str) -> int:
     return 0
 
 
-def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None, prog: str) -> int:
+def restore_into_database(
+    file: str, url: DatabaseUrl, key_file: Path | None, prog: str, moved_from: Path | None
+) -> int:
     """Restore a backup into an unused database. Return the exit code."""
     from ..core.node.options import key_file_of
 
@@ -253,7 +255,9 @@ def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None, pr
                 return read(f"restoring{which}")
 
             header = read("restoring").header
-            omitted = postgres.restore(url, header, rows, key_file_of(key_file), status.report)
+            omitted = postgres.restore(
+                url, header, rows, key_file_of(key_file), status.report, moved_from
+            )
     except (BackupError, SomaError, OSError) as error:
         print_error(f"nothing restored: {reason_of(error)}")
         return 1

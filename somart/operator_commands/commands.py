@@ -138,14 +138,23 @@ def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
     Parameter("data", ("--data",), "DIR", "A new or empty data directory."),
     DATABASES,
     KEY_FILE,
+    Parameter(
+        "moved_from",
+        ("--moved-from",),
+        "DIR",
+        "The stopped node's data directory: keep its sessions, and continue its ids.",
+        "path",
+    ),
 )
 def _restore(given: SimpleNamespace, launcher: Launcher) -> int:
     from .backup import restore_data, restore_into_database
 
     if given.data is not None and given.database is None:
+        if given.moved_from is not None:
+            raise UsageError("needs --database; to move a data directory, copy it", "--moved-from")
         return restore_data(given.file, given.data)
     url = database_instead(given.database, "--data", given.data)
-    return restore_into_database(given.file, url, given.key_file, launcher.prog)
+    return restore_into_database(given.file, url, given.key_file, launcher.prog, given.moved_from)
 
 
 @_command("calls list", "List jobs, starting with the dead-letter queue.", ADDRESS, *_NODE, JSON)

@@ -38,6 +38,7 @@ from .database_checks import (
     rows_left_on_disk,
 )
 from .lease_policy import LeasePolicy
+from .session_secrets import retired_secrets
 from .store.administration.leadership import Leadership
 
 if TYPE_CHECKING:
@@ -127,7 +128,12 @@ class DatabaseNode:
             shared = await self._leadership.secret("sessions")
             if needs_sessions(self._spec):
                 self._log(_STORED_SECRET)
-        return credentials_of(self._spec, None, shared, log=self._log)
+        credentials = credentials_of(self._spec, None, shared, log=self._log)
+        signing = credentials.secret or shared
+        if signing and needs_sessions(self._spec):
+            retired = await retired_secrets(self.store.pool, signing, bool(credentials.secret))
+            credentials.sessions.accept_retired(retired)
+        return credentials
 
     def attach(self, site: Site) -> None:
         """Give a site's dashboard the reports of the other nodes, and the operator commands."""

@@ -35,12 +35,15 @@ def restore(
     rows: Callable[[], Iterable[list[Any]]],
     key_file: Path | None,
     report: Callable[[str], None],
+    moved_from: Path | None = None,
 ) -> Counter[str]:
     """Load a backup into unused databases, as `restore_databases` does. Raises SomaError."""
     require_driver()
+    from .planned_move import read_stopped_node
     from .sharded.backup import restore_databases
 
-    return restore_databases(url, header, rows, key_file, report)
+    source = None if moved_from is None else read_stopped_node(moved_from, header)
+    return restore_databases(url, header, rows, key_file, report, source)
 
 
 def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:

@@ -18,7 +18,7 @@ from ...core.node.database_url import FIRST, DatabaseUrl
 from ...core.storage.rows import Key
 from ..store.administration.backup import DatabaseSnapshot, begin_snapshot
 from ..store.administration.catalog import PLACEMENT
-from ..store.administration.restore import load_backup, restoring
+from ..store.administration.restore import MoveSource, load_backup, restoring
 from ..store.administration.restored_indexes import build_indexes
 from ..store.batches.locks import table_lock
 from ..store.connections.connection import Blocking, Pool, connect
@@ -116,6 +116,7 @@ def restore_databases(
     lines: Callable[[], Iterable[list[Any]]],
     key_file: Path | None,
     report: Report,
+    source: MoveSource | None = None,
 ) -> Counter[str]:
     """Load a backup, and return the number of omitted rows of each [local] slot.
 
@@ -123,7 +124,11 @@ def restore_databases(
     """
     if not url.further:
         with restoring(url, header) as connection:
-            omitted = load_backup(connection, header, lines(), key_file, lambda _table, _key: True)
+            omitted = load_backup(
+                connection, header, lines(), key_file, lambda _table, _key: True, source
+            )
+            if source is not None:
+                source.store_secrets(connection)
             build_indexes(connection, header, report)
         return omitted
     if "distribution" not in header:
@@ -139,9 +144,11 @@ def restore_databases(
             require_prepared_transactions(connection, one)
         for name, connection in zip(placement.members, connections, strict=True):
             is_held = partial(_is_held, placement.current, name)
-            omitted = load_backup(connection, header, lines(), key_file, is_held)
+            omitted = load_backup(connection, header, lines(), key_file, is_held, source)
             build_indexes(connection, header, report)
             write_identity(connection, placement, name)
+        if source is not None:
+            source.store_secrets(connections[0])
     return omitted
 
 

@@ -57,7 +57,9 @@ def test_replacing_the_own_secret_forgets_the_others(tmp_path):
 
 
 def test_new_secrets_are_passed_on_but_not_to_older_releases(tmp_path):
-    links = MemberLinks(Mock(take=list), Mock(kept_encrypted=()), lambda _peer: "", print)
+    links = MemberLinks(
+        Mock(take=list), Mock(unfamiliar_encrypted_tables=list), lambda _peer: "", print
+    )
     links.session_keys, _ = ring_of("a", tmp_path)
     for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
         links.connected(Hello("node", name, features=features), "")
@@ -68,7 +70,8 @@ def test_new_secrets_are_passed_on_but_not_to_older_releases(tmp_path):
 
 
 def test_the_names_of_encrypted_tables_precede_all_data_and_are_passed_on():
-    raft, data = Mock(kept_encrypted={"Shop.cards"}), Mock(to="b", message="rows")
+    raft = Mock(unfamiliar_encrypted_tables=lambda: ["Shop.cards"])
+    data = Mock(to="b", message="rows")
     links = MemberLinks(Mock(take=lambda: [data]), raft, lambda _peer: "", print)
     for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
         links.connected(Hello("node", name, features=features), "")

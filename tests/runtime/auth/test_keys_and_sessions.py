@@ -15,9 +15,10 @@ import pytest
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest
 from somart.core.http.auth.api_keys import keys_in_file, new_key, parse_keys
-from somart.core.http.auth.credentials import SESSION_KEY, credentials_of
+from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.auth.passwords import QUICK, make_password_hash
 from somart.core.http.auth.secrets import secret_of
+from somart.core.http.auth.session_keys import SESSION_KEY
 from somart.core.http.auth.sessions import SessionSigner, _signature
 from somart.core.txn.sessions import Session
 from somart.password_hashes.verification import verify_password

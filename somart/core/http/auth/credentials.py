@@ -6,6 +6,7 @@ A missing secret is reported when the node starts.
 from __future__ import annotations
 
 import secrets
+import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,15 +18,14 @@ from ...model.program_spec import ManifestSpec
 from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
+from .retired_secrets import RetiredKeyRing, mark_in_use
 from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of, signing_secret_of
+from .session_keys import SESSION_KEY
 from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
 
 if TYPE_CHECKING:
     from .token_interface import TokenVerifier
-
-SESSION_KEY = "session.key"
-"""The file in the data directory that holds the session secret if none is configured."""
 
 _SECRET_BYTES = 32
 
@@ -49,6 +49,8 @@ class Credentials:
     """The clock of a test, by which tokens expire."""
     own_secret: bytes = field(default=b"", repr=False)
     """The session secret if it is that of the data directory, which other nodes lack."""
+    retired: RetiredKeyRing | None = None
+    """The generated secrets that the cluster secret has replaced, if that signs sessions."""
 
 
 def credentials_of(
@@ -69,8 +71,15 @@ def credentials_of(
         own = _persistent_secret(data / SESSION_KEY)
     secret = given or own or secrets.token_bytes(_SECRET_BYTES)
     idle_hours, max_hours = lifetimes_of(spec)
+    signer = SessionSigner(secret, spec.name, idle_hours * 3_600, max_hours * 3_600)
+    retired = None
+    if data is not None and needs_sessions(spec):
+        if own or manifest.auth.get("secret"):
+            mark_in_use(data, bool(own))
+        else:
+            retired = _retire_generated(data, secret, signer)
     return Credentials(
-        SessionSigner(secret, spec.name, idle_hours * 3_600, max_hours * 3_600),
+        signer,
         _keys(manifest.auth.get("keys", ""), environment, log),
         {
             name: _webhook(name, section, environment)
@@ -80,7 +89,18 @@ def credentials_of(
         _tokens(spec, environment, log),
         _logins(manifest, environment, log),
         own_secret=own,
+        retired=retired,
     )
+
+
+def _retire_generated(data: Path, successor: bytes, signer: SessionSigner) -> RetiredKeyRing:
+    ring = RetiredKeyRing(successor, data, signer)
+    try:
+        ring.retire_generated(time.time_ns() // 1_000_000)
+    except OSError as error:
+        reason = f"cannot carry over the sessions of '{data / SESSION_KEY}': {error.strerror}"
+        raise MissingSecret(f"{reason}; to end them instead, delete that file") from None
+    return ring
 
 
 def _logins(

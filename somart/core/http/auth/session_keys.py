@@ -17,6 +17,9 @@ from ...base.atomic_files import write_atomic
 from ...protocols.wire.messages import SESSION_KEYS_MAX, SessionKey
 from .sessions import SessionSigner
 
+SESSION_KEY = "session.key"
+"""The file in the data directory that holds the session secret if none is configured."""
+
 LEARNED_KEYS = "session.keys"
 """The file in the data directory that holds the secrets of the whole cluster."""
 
@@ -27,6 +30,15 @@ class _Stored(msgspec.Struct):
     owner: bytes
     keys: list[SessionKey]
     format: int = 1
+
+
+def learned_keys(folder: Path, own: bytes) -> list[SessionKey]:
+    """Return the secrets that were stored by the node whose secret is `own`."""
+    with suppress(OSError, msgspec.MsgspecError):  # the other nodes have the same secrets
+        stored = msgspec.json.decode((folder / LEARNED_KEYS).read_bytes(), type=_Stored)
+        if stored.owner == hashlib.sha256(own).digest():
+            return stored.keys
+    return []
 
 
 class SessionKeyRing:
@@ -42,14 +54,7 @@ class SessionKeyRing:
         self._owner = hashlib.sha256(own).digest()
         self.keys: list[SessionKey] = []
         """The oldest first."""
-        self.learn(self._load() or [SessionKey(clock(), own)])
-
-    def _load(self) -> list[SessionKey]:
-        with suppress(OSError, msgspec.MsgspecError):  # the other nodes have the same secrets
-            stored = msgspec.json.decode(self._file.read_bytes(), type=_Stored)
-            if stored.owner == self._owner:
-                return stored.keys
-        return []
+        self.learn(learned_keys(folder, own) or [SessionKey(clock(), own)])
 
     def learn(self, keys: Iterable[SessionKey]) -> bool:
         """Merge another node's secrets in any order, and return whether anything has changed."""

@@ -5,13 +5,18 @@ from __future__ import annotations
 import hashlib
 import hmac
 import json
+import math
 import time
 import zlib
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING
 
 from ...txn.sessions import Session, SessionToken
 from .credential_cache import CredentialCache
+
+if TYPE_CHECKING:
+    from ...protocols.wire.messages import SessionKey
 
 _RENEWED_AFTER = 0.25
 """The share of the idle lifetime after which the cookie of an active session is renewed."""
@@ -25,6 +30,9 @@ _COMPRESSED = b"~"
 """Begins a compressed token. It has its own key, so that earlier versions find it invalid."""
 
 _DIGITS = 20
+
+_ROLLOUT_SECONDS = 3_600
+"""How long a retired secret may still sign, on nodes that have yet to restart."""
 
 
 class SessionSigner:
@@ -43,13 +51,24 @@ class SessionSigner:
         self.max_lifetime = max_lifetime
         self._clock = clock
         self._verified = CredentialCache[tuple[Session, int]]()
+        self._retired: list[tuple[bytes, float]] = []
+        """Each retired key with the time of its last possible signature, the latest first."""
         self.use([secret])
 
     def use(self, secrets: Sequence[bytes]) -> None:
         """Sign with the first secret from now on, and accept the tokens of all."""
+        self._keys = [self._key_of(secret) for secret in secrets]
+
+    def accept_retired(self, keys: Iterable[SessionKey]) -> None:
+        """Also accept the tokens that these secrets could have signed before they were retired."""
+        self._retired = [
+            (self._key_of(key.secret), key.since / 1000 + _ROLLOUT_SECONDS)
+            for key in sorted(keys, key=lambda key: -key.since)
+        ]
+
+    def _key_of(self, secret: bytes) -> bytes:
         # Programs that share a secret must not accept each other's sessions.
-        purpose = f"soma session {self._program}".encode()
-        self._keys = [hmac.digest(secret, purpose, hashlib.sha256) for secret in secrets]
+        return hmac.digest(secret, f"soma session {self._program}".encode(), hashlib.sha256)
 
     def key_for(self, purpose: str) -> bytes:
         """Return a key that all nodes share, and whose signatures are no sessions."""
@@ -93,7 +112,8 @@ class SessionSigner:
     def _verify(self, token: str) -> tuple[Session, int] | None:
         """Return the session of a token and its end, or None if the signature is wrong."""
         body, _, signature = token.encode("utf-8", "replace").rpartition(b".")
-        if not any(hmac.compare_digest(_signature(key, body), signature) for key in self._keys):
+        signed_until = self._signed_until(body, signature)
+        if signed_until is None:
             return None
         content, claims = _decoded(body)
         user, roles, number = json.loads(content, parse_float=str, parse_int=str)
@@ -104,8 +124,20 @@ class SessionSigner:
             started = max(0, int(min(now, int(end) - self._lifetime) * 1000))
             fields = [int.from_bytes(hashlib.sha256(body).digest()[:7]), started, 0]
         session = Session(user, tuple(roles), fields[0], fields[1], fields[2], claims.decode())
-        self._verified.put(token, (session, int(end)))
-        return session, int(end)
+        if session.started / 1000 > signed_until:
+            return None
+        verified = session, int(min(int(end), signed_until + self._lifetime))
+        self._verified.put(token, verified)
+        return verified
+
+    def _signed_until(self, body: bytes, signature: bytes) -> float | None:
+        """Return the latest time at which a node can have made a signature, or None if none has."""
+        if any(hmac.compare_digest(_signature(key, body), signature) for key in self._keys):
+            return math.inf
+        for key, until in self._retired:
+            if hmac.compare_digest(_signature(key, body), signature):
+                return until
+        return None
 
 
 def _decoded(body: bytes) -> tuple[bytes, bytes]:

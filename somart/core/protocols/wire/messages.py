@@ -467,7 +467,10 @@ SESSION_KEYS_MAX = 256
 
 
 class SessionKey(_Message, frozen=True):
-    """A node's session secret, and the Unix time in ms since which it is offered to others."""
+    """A node's session secret, and the Unix time in ms since which it is offered to others.
+
+    With a cluster secret, it is a sealed retired secret and the time of its retirement.
+    """
 
     since: Count
     secret: Annotated[bytes, Meta(min_length=16)]

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from ....core.backends.history.conversion import rows_of_bucket
 from ....core.backends.history.history_rows import HISTORY
@@ -26,7 +26,7 @@ from ....core.base.log_escaping import printable
 from ....core.base.timer_ticks import DUE, RUNS, TICKS
 from ....core.errors import SomaError
 from ....core.node.database_url import DatabaseUrl
-from ....core.protocols.id_ranges import first_id_after_restore
+from ....core.protocols.id_ranges import first_id_after_restore, is_frontier_id
 from ....core.storage.rows import Key
 from ....core.txn.outbox.job_outbox import ATTEMPTS, OWN_ATTEMPTS
 from ..connections.connection import Blocking, connect
@@ -54,6 +54,21 @@ _JOINED = """select table_id, min(version), key, 'string', string_agg(value, '' 
 _NEWEST = f"select distinct on (key) {_COLUMNS} from staged order by key, expires desc"
 
 
+class MoveSource(Protocol):
+    """The stopped node of a planned move."""
+
+    @property
+    def last_ids(self) -> Mapping[str, int]:
+        """The last id that the node has issued from each counter, also after the backup."""
+
+    @property
+    def id_gap(self) -> int:
+        """The number of further ids that other nodes may have issued."""
+
+    def store_secrets(self, connection: Blocking) -> None:
+        """Make the node's sessions valid on a database."""
+
+
 @contextmanager
 def restoring(url: DatabaseUrl, header: Mapping[str, Any]) -> Iterator[Blocking]:
     """Hold an unused database in a transaction for the block. Raises SomaError."""
@@ -74,13 +89,14 @@ def load_backup(
     lines: Iterable[list[Any]],
     key_file: Path | None,
     is_held: Callable[[str, Key], bool],
+    source: MoveSource | None,
 ) -> Counter[str]:
     """Load the rows that a database holds, and count the omitted ones of each [local] slot."""
     loader = _Loader(connection, header, RecordCipher(key_file, header["proof"]), is_held)
     for number, own in groupby(lines, lambda line: line[0]):
         name, log, _, _ = header["tables"][number]
         loader.load(name, log, _live_rows(own))
-    loader.finish()
+    loader.finish(source)
     return loader.omitted
 
 
@@ -195,7 +211,7 @@ class _Loader:
         self._connection.execute("truncate staged")
         self._staged = None
 
-    def finish(self) -> None:
+    def finish(self, source: MoveSource | None) -> None:
         """Store the timers, row counts, ids and the facts that are needed for the next backup."""
         for name, served in self._timers.items():
             self._copy(name, served.values())
@@ -204,7 +220,7 @@ class _Loader:
             "insert into soma.counts select table_id, 0, count(*) from soma.rows "
             f"where {VISIBLE} group by table_id"
         )
-        self._advance_ids()
+        self._advance_ids(source)
         facts = {name: self._header[name] for name in FACTS if name in self._header}
         meta = {"facts": json.dumps(facts), "proof": self._header["proof"]}
         for name, value in meta.items():
@@ -212,12 +228,17 @@ class _Loader:
                 write_meta(self._connection, name, value)
         self._connection.execute("analyze soma.rows")
 
-    def _advance_ids(self) -> None:
+    def _advance_ids(self, source: MoveSource | None) -> None:
         """Skip all ids that may have been issued since the backup (design/replicas.md)."""
         ((now,),) = self._connection.execute("select soma.now()")
         listed = [name for name, *_ in self._header["tables"] if name.endswith(COUNTER)]
         for name in {*listed, *self._header.get("counters", ()), *self._highest}:
-            first = first_id_after_restore(now, self._highest.get(name, 0), self._random)
+            highest = self._highest.get(name, 0)
+            first = first_id_after_restore(now, highest, self._random)
+            if source is not None and name in source.last_ids:
+                last = max(highest, source.last_ids[name]) + source.id_gap
+                if is_frontier_id(last):  # an id of a region says nothing about the others
+                    first = last + 1
             self._connection.execute("insert into soma.counters values (%s, %s)", (name, first - 1))
 
 
