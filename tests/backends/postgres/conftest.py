@@ -35,4 +35,5 @@ def statements(monkeypatch):
 @pytest.fixture
 def stepwise(monkeypatch):
     """Has all handlers read as those without a read plan do."""
-    monkeypatch.setattr("somart.postgres.store.admission.Admission.attach", lambda *_: None)
+    handler = "somart.postgres.store.statements.handlers.HandlerStatements.handler"
+    monkeypatch.setattr(handler, lambda *_: None)
