@@ -1,6 +1,5 @@
 """Cached ranges, assumed keys and narrow locks: what they save, and that results stay exact."""
 
-import re
 from contextlib import asynccontextmanager, nullcontext, suppress
 from random import Random
 
@@ -17,10 +16,10 @@ from somart.core.http.access.idempotency import IdempotencyStore, RequestIdentit
 from somart.postgres.store.cached import range_cache
 from somart.postgres.store.cached.cached_read import CachedRead
 from somart.postgres.store.commits.committer import Committer
-from somart.postgres.store.connections.connection import COMMIT, Connection, Statement
 from somart.postgres.store.reads import reader
 from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.store import PostgresStore
+from tests.backends.postgres.held_locks import uncommitted
 from tests.backends.postgres.sharded_nodes import BankApp, compiled, node, run, sql
 from tests.backends.postgres.shop_nodes import counted, together
 
@@ -219,31 +218,6 @@ def test_an_outdated_range_fails_only_its_readers_and_hints_prevent_it(database_
 # --- locks ----------------------------------------------------------------------------------------
 
 
-@asynccontextmanager
-async def uncommitted(monkeypatch, one, *call):
-    """Keep a call's batch validated but not committed during the block."""
-    held, released, send = trio.Event(), trio.Event(), Connection.run
-
-    async def delayed(self, *statements, **options):
-        if held.is_set() or not any(re.search(COMMITS, sql) for sql, _ in statements):
-            return await send(self, *statements, **options)
-        results = await send(self, *statements[:-1], NO_TIMEOUT, **options)
-        held.set()
-        await released.wait()
-        await send(self, COMMIT)
-        return results
-
-    with monkeypatch.context() as patch:
-        patch.setattr(Connection, "run", delayed)
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(one, *call)
-            await held.wait()
-            yield
-            released.set()
-
-
-COMMITS = r"soma\.commit\(|soma_commit_"
-NO_TIMEOUT = Statement("set local idle_in_transaction_session_timeout = 0")
 LOCKED = [  # a call, another node's call, and whether that has to wait
     (("join_as", "a", "a"), ("join_as", "b", "b"), False),
     (("join_as", "c", "c"), ("join_as", "d", "c"), True),

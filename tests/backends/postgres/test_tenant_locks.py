@@ -16,11 +16,10 @@ from somart.postgres.store.batches.turns import Turn, Turns
 from somart.postgres.store.commits import committer
 from somart.postgres.store.commits.commit_lane import CommitLane
 from somart.postgres.store.connections.connection import Connection
+from tests.backends.postgres.held_locks import WITHOUT_TIMEOUTS, uncommitted
 from tests.backends.postgres.released_locks import use_released_locks
 from tests.backends.postgres.sharded_nodes import node, run, sql
 from tests.backends.postgres.shop_nodes import counted, together
-from tests.backends.postgres.test_range_cache import uncommitted
-from tests.backends.postgres.test_turns import WITHOUT_TIMEOUTS
 from tests.support.programs import load_program
 from tests.support.waiting import until
 

@@ -6,10 +6,9 @@ import trio
 from somart.core.base import limits
 from somart.postgres.peer_setup import receipts_of
 from somart.postgres.store.receipts import RECEIPTS
+from tests.backends.postgres.held_locks import WITHOUT_TIMEOUTS
 from tests.backends.postgres.shop_nodes import BANK, node, run, together
 
-WITHOUT_TIMEOUTS = """select case when e then pg_advisory_xact_lock(l)
-    else pg_advisory_xact_lock_shared(l) end from unnest($1::bigint[], $2::bool[]) w(l, e)"""
 QUEUES = """
     memory { waiting: Map<String, Map> [persistent]  totals: Map<String, Int> [persistent] }
     on fill() { for id in range(0, 90) { waiting.set("{id}", map("id", id, "queue", id % 3)) } }
