@@ -34,6 +34,14 @@ def has_program(revision: str, program: str) -> bool:
     return any(file_at(revision, file) is not None for file in files)
 
 
+def is_shallow(path: Path) -> bool:
+    """Return whether a file is in a clone that lacks earlier commits."""
+    try:
+        return _git(path.parent, "rev-parse", "--is-shallow-repository").strip() == b"true"
+    except (OSError, subprocess.CalledProcessError):
+        return False
+
+
 def has_unmerged_commits(revision: str, program: str) -> bool:
     """Return whether a revision has commits that the working tree lacks."""
     arguments = "-n1", "--ignore-missing", "^HEAD", "^MERGE_HEAD", "--end-of-options", revision

@@ -14,7 +14,7 @@ from ...frontend.program import Program, sections
 from ...load import load
 from ...resolve.stored.meaning import migration_digests
 from ...resolve.stored.stored_names import stored_names
-from .git_revision import checked_out, file_at, revisions_of
+from .git_revision import checked_out, file_at, is_shallow, revisions_of
 
 
 class MigrationEdits:
@@ -46,6 +46,18 @@ class MigrationEdits:
                 self.findings.append(self._finding(cell, migration, digest, earlier))
                 digest = earlier
             self.digests.setdefault(path, {})[str(migration.number)] = digest
+
+    def unverifiable(self) -> Iterator[MigrationFinding]:
+        """Yield the drafts whose first finished text is in commits that this clone lacks."""
+        for path, digests in self._recorded.digests.items():
+            for number, digest in digests.items():
+                if digest == DRAFT and is_shallow(self._path):
+                    text = (
+                        f"migration {number} of '{path}' was recorded with a `todo`, and this"
+                        " shallow clone cannot show whether it was edited since"
+                    )
+                    hint = "run `soma migrate --write` in a full clone, and commit what it writes"
+                    yield MigrationFinding("breaks", text, hint)
 
     def _earlier_digest(self, path: str, migration: n.Migration) -> str:
         """Return the digest with which a migration may have run, or `DRAFT` if none is known."""

@@ -53,7 +53,8 @@ def _check(unit: CompilationUnit, form: Form, require_rolling: bool) -> int:
             return 1
         problems = _problems(version)
     if not (problems or unit.errors):
-        problems = MigrationEdits(unit.program, read_schema_file(unit.path)).findings
+        edits = MigrationEdits(unit.program, read_schema_file(unit.path))
+        problems = edits.findings or list(edits.unverifiable())
     if problems and form == "json":
         return conclude(Report(problems, None), form, True, require_rolling)
     for problem in problems:

@@ -39,7 +39,7 @@ class Reference(NamedTuple):
 class CopiedTable:
     """A slot with the `machines` that follow it, or a state machine alone.
 
-    `selected` has the key and the row to recover for each stored key. `unfinished_runs` counts
+    `selected` has the key and the row to recover for each stored key. `unfinished_runs` lists
     those of them at which a workflow was running.
     """
 
@@ -50,7 +50,7 @@ class CopiedTable:
     fields: tuple[str, ...] = ()
     references: list[Reference] = field(default_factory=list)
     selected: dict[str, tuple[Value, RecoveredRow]] = field(default_factory=dict)
-    unfinished_runs: int = 0
+    unfinished_runs: list[str] = field(default_factory=list)
 
     def visible_key(self, key: str) -> Value:
         return self.target.visible_key(key) if isinstance(self.target, Slot) else unescaped(key)
@@ -86,7 +86,8 @@ class CopiedTable:
         states = {}
         for name, machine in self.machines.items():
             if machine.workflow is not None and machine.workflow.is_running(text(visible)):
-                self.unfinished_runs += 1  # without its jobs, it would stay in that state forever
+                # Without its jobs, it would stay in that state forever.
+                self.unfinished_runs.append(text(visible))
             else:
                 states[name] = machine.status(visible)
         row = RecoveredRow(entry.value, entry.written, entry.expires, states)

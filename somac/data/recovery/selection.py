@@ -51,7 +51,8 @@ async def select_rows(
             remedy = "export the backup with --program, and import them"
             warn(f"the appended records of {table.name} have no keys, and are left out: {remedy}")
         if table.unfinished_runs:
-            warn(f"{table.name}: {table.unfinished_runs:,} unfinished runs are not recovered")
+            keys = ", ".join(table.unfinished_runs)
+            warn(f"{table.name}: unfinished runs are not recovered, so start them again: {keys}")
     if not root.selected:
         raise SomaError(f"the backup has no such row in {root.name}")
     return [table for table in tables if table.selected]

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from somart.core.values import Value, text
 
+from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import KEY
 from ...frontend.declarations.tenant_roles import tenant_declarations
 from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.program import Program, slots_of
+from ...resolve.code.effects import effects_of
 from .copied_tables import CopiedTable, Reference, RowTest, reached_from
 
 if TYPE_CHECKING:
@@ -40,7 +42,7 @@ class TenantRows:
         if root is declared_tenants(program, tables):
             self._apply_declarations(program)
         else:
-            self._match_field_names()
+            self._match_field_names(program)
 
     def _apply_declarations(self, program: Program) -> None:
         for cell in program.all_cells:
@@ -51,7 +53,7 @@ class TenantRows:
                     if f".{table.name}".endswith(f".{cell.name}.{slot.name}"):
                         self._links[table] = [(path.split("."), self._root, KEY)] if path else []
 
-    def _match_field_names(self) -> None:
+    def _match_field_names(self, program: Program) -> None:
         """If `notes.org` refers to the tenants, so does `invitations.org` without a foreign key."""
         usual = {
             path[0]: target
@@ -64,10 +66,11 @@ class TenantRows:
             if table in shared or any(key.parent is self._root for key in table.references):
                 continue
             referring = {key.rule.referring_path[0] for key in table.references}
-            for name in table.fields:
-                if name in usual and name not in referring:
-                    self._links[table].append(([name], self._root, usual[name]))
-                    self.assumed.append(f"{table.name}.{name}")
+            paths = {name: name for name in table.fields if name in usual}
+            for path, name in (paths or dict(_named_keys(program, table, usual))).items():
+                if path not in referring:
+                    self._links[table].append(([path], self._root, usual[name]))
+                    self.assumed.append(f"{table.name}.{path}")
 
     def linked(self) -> set[CopiedTable]:
         """Return the tables that can have rows of a tenant."""
@@ -102,6 +105,25 @@ class TenantRows:
             return any(direct or (is_match for _, is_match in matches))
 
         return belongs
+
+
+def _named_keys(
+    program: Program, table: CopiedTable, names: Container[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield the parts of a key with one of some names, as in `counters.set((org, series), n)`."""
+    effects = effects_of(program)
+    for write in effects.in_bodies(effects.graph.bodies):
+        if write.slot is None or write.name != "set" or not write.args:
+            continue
+        cell, slot = write.slot
+        if not f".{table.name}".endswith(f".{cell.name}.{slot.name}"):
+            continue
+        parts = {KEY: write.args[0]}
+        if isinstance(key := write.args[0], n.ListLit):
+            parts = {f"{KEY}[{position}]": part for position, part in enumerate(key.items)}
+        for path, part in parts.items():
+            if isinstance(part, n.Name | n.Field) and part.name in names:
+                yield path, part.name
 
 
 def _owners(table: CopiedTable) -> list[Reference]:

@@ -21,7 +21,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn import preempt
 from ..txn.cell import BACKFILL
 from ..txn.transaction import CURRENT, drive, repeatable
-from ..values import Value, debug
+from ..values import Value, debug, equal, text
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .backfill_ids import BackfillIds
@@ -52,6 +52,8 @@ class Backfill:
         self._earlier = earlier_run(cell.history(CURRENT.get()), self._migration)
         self._key: Key = None
         """That of the current row."""
+        self._drawn: list[Value] = []
+        """The ids, random values and times of the current row."""
         self._calls: Counter[object] = Counter()
         self.slots: dict[str, BackfillSlot] = {}
         for spec in self._migration.backfill_slots:
@@ -84,7 +86,9 @@ class Backfill:
     def next_id(self, keyed: Sequence[str], holders: Sequence[str]) -> int:
         """Return an id, given the names of the slots in whose keys and rows it is stored."""
         slots = self.slots
-        return self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
+        number = self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
+        self._drawn.append(number)
+        return number
 
     def draw(self, builtin: Callable[..., Value], *args: Value) -> Value:
         """Return the result of `uuid`, `now` or the like, which stays the same in a rerun.
@@ -96,7 +100,8 @@ class Backfill:
         occurrence = call, self._calls[call]
         if occurrence not in self._cell.backfills.draws:
             self._cell.backfills.draws[occurrence] = builtin(*args)
-        return self._cell.backfills.draws[occurrence]
+        self._drawn.append(self._cell.backfills.draws[occurrence])
+        return self._drawn[-1]
 
     # --- rows -------------------------------------------------------------------------------------
 
@@ -134,6 +139,7 @@ class Backfill:
         source = self._source
         self._key = key
         self._seen.clear()
+        self._drawn.clear()
         self._copies.clear()
         for used in self.slots.values():
             used.replaced.clear()
@@ -184,25 +190,52 @@ class Backfill:
         if type(old.value) is not dict:
             return
         empty = [name for name in self._step.fills if old.value.get(name) is None]
+        if len(empty) < len(self._step.fills):
+            self._report_outdated(key, visible_key, old.value)
         if not empty:
             return
-        transaction = CURRENT.get()
-        mark = transaction.savepoint()
-        self._cell.converter.call(self._step, [source.read(old.value), visible_key])
-        new = source.written.get(key) or old
-        transaction.rollback(mark)
-        source.replaced.clear()
+        new = self._try_on(key, visible_key, old.value)
         known = self._earlier.known_fields.get(source.slot.table.name, ())
         filled = {}
-        for name in (name for name in empty if new.value.get(name) is not None):
+        for name in (name for name in empty if new.get(name) is not None):
             # A version that lacks the field cannot store `()` in it, so a user may have cleared it.
             if name in known or name not in old.value:
-                filled[name] = new.value[name]
-            elif len(self._cell.backfills.left_empty) < limits.BACKFILL_REPORTED_ROWS:
-                row = f"row {excerpt(visible_key)} of slot '{self._step.source}'"
-                self._cell.backfills.left_empty[f"'{name}' in {row}"] = None
+                filled[name] = new[name]
+            else:
+                self._report(self._cell.backfills.left_empty, name, visible_key)
         if filled:
             source.store(key, old.value | filled, old)
+
+    def _try_on(self, key: Key, visible_key: Value, row: dict[str, Value]) -> dict[str, Value]:
+        """Return what the code makes of a stored row, and discard its writes."""
+        source = self._source
+        transaction = CURRENT.get()
+        mark = transaction.savepoint()
+        try:
+            self._cell.converter.call(self._step, [source.read(row), visible_key])
+            new = source.written.get(key)
+            return row if new is None else dict(new.value)
+        finally:
+            transaction.rollback(mark)
+            source.replaced.clear()
+
+    def _report_outdated(self, key: Key, visible_key: Value, row: dict[str, Value]) -> None:
+        """Name the filled fields whose inputs the earlier version may have changed."""
+        try:
+            new = self._try_on(key, visible_key, row | dict.fromkeys(self._step.fills))
+        except FAILURES as failure:
+            if as_soma_error(failure).kind in TRANSIENT:
+                raise
+            new = {}  # the stored values stay, so this does not stop the migration
+        for name in self._step.fills:
+            is_drawn = any(text(drawn) in text(new.get(name)) for drawn in self._drawn)
+            if row.get(name) is not None and not is_drawn and not equal(row[name], new.get(name)):
+                self._report(self._cell.backfills.outdated, name, visible_key)
+
+    def _report(self, reported: dict[str, None], field: str, visible_key: Value) -> None:
+        if len(reported) < limits.BACKFILL_REPORTED_ROWS:
+            row = f"row {excerpt(visible_key)} of slot '{self._step.source}'"
+            reported[f"'{field}' in {row}"] = None
 
     def _check_rules(self) -> None:
         """Raise SomaError if the writes for one row violate an invariant, rule or foreign key."""

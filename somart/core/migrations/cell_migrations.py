@@ -56,8 +56,12 @@ class BackfillState:
     """The random values and times of the current step."""
     left_empty: dict[str, None] = field(default_factory=dict)
     """Some fields that a second run has not filled, for the log."""
+    outdated: dict[str, None] = field(default_factory=dict)
+    """Likewise, some filled fields to which it would now give other values."""
 
 
+_BACKFILLED = "backfilled"
+"""The entry of the history with the last backfill of each `versioned` slot, and its end."""
 _HISTORY = "history"
 """The key of the row with the `applied` digests, and the last migration that was `adopted`."""
 
@@ -244,6 +248,29 @@ class CellMigrations:
         done = stored_fence.value["done"]
         history = set_back(self.history(reader), self.version, done, progress, known_fields)
         return [(self.table, _HISTORY, TableEntry(history)), (self.table, PROGRESS, None)]
+
+    def _backfilled_histories(self, number: int) -> list[str]:
+        """Return the tables of the `versioned` slots that the backfills of a migration write."""
+        written = (spec for spec in self.migrations[number].backfill_slots if spec.is_written)
+        slots = (self.peers[spec.cell].slots[spec.slot] for spec in written)
+        return [slot.table.name for slot in slots if slot.history is not None]
+
+    def record_backfill(self, transaction: Transaction, number: int) -> None:
+        """Store when a migration's backfills have ended, since they skip earlier versions."""
+        if tables := self._backfilled_histories(number):
+            history = self.history(transaction)
+            ends = {table: [number, self.cell.app.engine.clock()] for table in tables}
+            row = {**history, _BACKFILLED: history.get(_BACKFILLED, {}) | ends}
+            transaction.write(self.table, _HISTORY, TableEntry(row))
+
+    def backfill_since(self, reader: Reader, table: str, time: int) -> int:
+        """Return a migration whose backfill of a `versioned` slot ended after a time, or else 0."""
+        fence, _ = self.fence(reader)
+        for number in range(fence.done + 1, fence.started + 1):
+            if table in self._backfilled_histories(number):
+                return number
+        number, ended = self.history(reader).get(_BACKFILLED, {}).get(table, (0, 0))
+        return number if time <= ended else 0
 
     def forbid_rollback(self, transaction: Transaction, number: int) -> None:
         """Exclude the versions before migration `number`, even if it was only to fill fields."""

@@ -542,6 +542,13 @@ class CellRunner:
                 f" this version had stored as (), such as {', '.join(left_empty)}"
             )
             left_empty.clear()
+        if outdated := self._cell.backfills.outdated:
+            self._log(
+                f"warning: {title} has run again after a rollback, and has kept fields that it"
+                f" would now fill differently, such as {', '.join(outdated)}. If the earlier"
+                " version has edited those rows, correct them with `soma eval --write`"
+            )
+            outdated.clear()
         self._log(f"{title}: done")
 
     def _report_readiness(self, fence: Fence) -> None:

@@ -215,6 +215,7 @@ class MigrationStep:
                     self._cell.peers[path].forbid_rollback(self._transaction, awaited)
             phase = BACKFILLING if self._migration.backfills else CONVERTING
         elif progress.phase == BACKFILLING:
+            self._cell.record_backfill(self._transaction, number)
             phase = CONVERTING
         elif progress.phase == CONVERTING:
             fence = fence._replace(floor=number)

@@ -250,6 +250,34 @@ migrate 2 of Shop {
 """
 
 
+NUMBERED = """
+cell type Invoice { org: Int }
+cell Shop {
+    memory {
+        orgs: Map<Int, String> [persistent]
+        invoices: Map<Int, Invoice> [persistent, references(org -> orgs)]
+        counters: Map<(String, Int), Int> [persistent]
+    }
+    on add(org: Int) [POST "/add"] { orgs.set(org, "team")  counters.set(("INV", org), 7) }
+    on clear() [POST "/clear"] { counters.keys |> filter(key => counters.delete(key)) }
+}
+"""
+
+
+def test_a_slot_that_has_the_tenant_only_in_its_keys_comes_back(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (program := tmp_path / "main.cell").write_text(NUMBERED)
+    with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
+        for org in 1, 2:
+            node.wait_ready().call("add", org=org)
+        call_soma("backup", node.address, "-o", "monday.json").check()
+        node.call("clear")
+        done = call_soma("import", node.address, "monday.json", *TENANT).check()
+        assert "without a foreign key: Shop.counters._key[1]" in done.err
+        assert node.call("clear") == [["INV", 1]]
+
+
 def test_a_row_follows_renames_new_keys_and_a_backfill(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')

@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+from contextlib import chdir
 
 import pytest
 import trio
@@ -9,6 +10,8 @@ import trio
 from somart.core.errors import SomaError
 from somart.core.migrations.backfill_slot import BackfillSlot
 from somart.core.migrations.runner import CellRunner
+from somart.core.operations.support.row_history import restore_warning, row_history
+from somart.core.txn.slots.slot_history import Position, version_key
 from tests.runtime.migrations.migration_project import Project
 
 pytestmark = pytest.mark.slow
@@ -158,6 +161,30 @@ def test_rows_from_a_rollback_are_filled_once(project, capsys):
         tokens(project, previous)
 
 
+def test_a_row_that_was_edited_during_a_rollback_is_reported(project, capsys):
+    previous = project.spec()
+    fields = {"{ name: String": "{ name: String, token: String?, label: String?"}
+    backfill(project, fields, "orgs", "orgs.set(key, { ...row, token: uuid(), label: row.name })")
+    before = tokens(project)
+    with project.started(spec=previous) as call:
+        call("put", 2, {"name": "renamed"})
+    assert tokens(project) == before
+    assert "differently, such as 'label' in row 2 of slot 'orgs'. If" in capsys.readouterr().out
+
+
+def test_restoring_a_version_from_before_a_backfill_gets_a_warning(project):
+    backfill(project, {}, "orgs", 'orgs.set(key, { name: "{row.name} Ltd" })')
+    with project.started() as call:
+        call.finish()
+        app = call.app
+        view = app.edit_log.views["Orgs.orgs"]
+        later = version_key("1", Position(app.engine.clock() + 1, 1, "node"))
+        with app.transaction():
+            (change,) = row_history(app, view, "1")["history"]
+            assert "backfill in migration 1 of Orgs" in restore_warning(app, view, change["id"])
+            assert restore_warning(app, view, later) == ""
+
+
 def test_a_rollback_can_interrupt_a_backfill(project):
     project.edit(TOKEN)  # so the previous version stores `()` in the field
     project.deploy()
@@ -215,6 +242,13 @@ def test_the_check_fails_for_an_edited_migration(project, monkeypatch, is_record
     assert project.soma("migrate", "--check")[0] == 0
     project.edit({"uuid()": "trim(uuid())"}, project.files[0])
     commit()
+    clone = project.root / "shallow"
+    subprocess.run(
+        ["git", "clone", "-q", "--depth=1", project.main.parent.as_uri(), clone], check=True
+    )
+    with chdir(clone):
+        code, output = project.soma("migrate", "--check")
+        assert (code, "was edited" in output) == (1, True), output
     for option in ("--check", "--write", "--check"):
         code, output = project.soma("migrate", option)
         assert (code, "was edited" in output) == (1, True), output

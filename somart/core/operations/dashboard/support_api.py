@@ -131,6 +131,7 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
     return 200, {
         "effects": list(map(list, outcome)),
         "change": editor.change,
+        "warning": editor.warning,
         "runs": [run._asdict() for run in editor.runs[:_RUNS]],
         "run_count": len(editor.runs),
     }

@@ -24,7 +24,7 @@ from ...values.json_codec import to_json
 from ...values.row_digest import row_digest
 from .foreign_keys import ForeignKeys
 from .row_form import InvalidFields, RowForm
-from .row_history import restored_value
+from .row_history import restore_warning, restored_value
 from .waiting_runs import WaitingRun, waiting_runs
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def _has_secrets(view: SlotView, row: Row | None) -> bool:
 class RowEditor:
     """The writes of the operator `by` to the `version` of a row. They may raise SomaError.
 
-    An absent row has the version None. A preview leaves its `runs` or its `change` here.
+    An absent row has the version None. A preview leaves its `runs`, `change` and `warning` here.
     """
 
     def __init__(self, app: App, view: SlotView, key: str, version: str | None, by: str) -> None:
@@ -98,6 +98,7 @@ class RowEditor:
         self._stores_secrets = False
         self.runs: list[WaitingRun] = []
         self.change: Record | None = None
+        self.warning = ""
 
     async def save(self, entered: Mapping[str, str | None]) -> Effects | Rejection:
         """Replace some fields of the row, or add the row if it is absent."""
@@ -121,6 +122,7 @@ class RowEditor:
         def write(row: Row | None) -> None:
             value = restored_value(self._app, view, view.slot.row_key(self._key), change)
             self.change = describe_change(view, row, Row(value))
+            self.warning = restore_warning(self._app, view, change)
             self._store(value)
 
         return await self._run(write, is_preview=not is_confirmed)

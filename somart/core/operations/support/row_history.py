@@ -88,6 +88,18 @@ def restored_value(app: App, view: SlotView, key: str, change: str) -> Value:
     return older.value | {name: current.value.get(name) for name in sorted(masked)}
 
 
+def restore_warning(app: App, view: SlotView, change: str) -> str:
+    """Return the warning that a backfill may have missed the version before a change, or ""."""
+    cells = app.migrations.cells if app.migrations else ()
+    for cell in (cell for cell in cells if cell.version):
+        if number := cell.backfill_since(CURRENT.get(), view.decl.table, Position.of(change).at):
+            return (
+                f"the backfill in migration {number} of {cell.cell.soma_name} has not been applied"
+                " to this version: correct its values afterwards, or recover the row from a backup"
+            )
+    return ""
+
+
 def _restorable_row(app: App, view: SlotView, key: str, change: str) -> Row:
     history, entry = view.slot.history, None
     if history is not None and change.startswith(row_prefix(unescaped(key))):

@@ -276,10 +276,11 @@ async function newRowView({ slot }) {
 function restoreButton({ slot, key }, row, { id }, text, style) {
   const target = { slot, key, version: row.version, change: id }, alert = notice("bad");
   async function restore() {
-    const { change } = await send("restore", target);
+    const { change, warning } = await send("restore", target);
     if (row.fields && !change.fields.length) return render("The row has these values already, apart from any masked fields.");
     const note = row.fields ? "Masked fields keep their current values." : "Rows and states that were deleted with it do not come back.";
-    if (!await ask(`Restore ${key} in ${slot}?`, "Restore", "primary", differences(change), h("p", { class: "dim" }, note))) return;
+    const caution = !!warning && notice("warn", sentence(warning));
+    if (!await ask(`Restore ${key} in ${slot}?`, "Restore", "primary", caution, differences(change), h("p", { class: "dim" }, note))) return;
     await send("restore", { ...target, confirmed: true });
     await render("Restored.");
   }
