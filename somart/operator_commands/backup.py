@@ -236,8 +236,11 @@ def restore_into_database(
     file: str, url: DatabaseUrl, key_file: Path | None, prog: str, moved_from: Path | None
 ) -> int:
     """Restore a backup into an unused database. Return the exit code."""
+    from ..core.http.auth.retired_secrets import ended_sessions_warning
     from ..core.node.options import key_file_of
 
+    if moved_from is not None and (warning := ended_sessions_warning(moved_from)):
+        print_stderr(warning)
     _load_index_functions()
     try:
         postgres = parts.load("postgres", "operator_entry")

@@ -21,14 +21,6 @@ class LockedColumns(NamedTuple):
     prefix_end: int
     group_end: int
 
-    @property
-    def has_prefix(self) -> bool:
-        return self.prefix_end > self.start
-
-    @property
-    def has_group(self) -> bool:
-        return self.group_end > self.start
-
 
 def locked_columns(columns: Columns, fixed: int, has_states: bool) -> LockedColumns:
     """Return the columns for a range in which the first `fixed` ones have a single value."""

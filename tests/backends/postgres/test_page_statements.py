@@ -65,7 +65,8 @@ def page(monkeypatch):
     executed, other_reads, send = [], [], Connection._send
 
     async def counting(self, statements):
-        executed.extend(one for one in statements if type(one) is Execute)
+        if self.is_for_statements:  # the commits of background work are prepared statements too
+            executed.extend(sent for sent in statements if type(sent) is Execute)
         await send(self, statements)
 
     def watched(read):

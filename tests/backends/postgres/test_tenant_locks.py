@@ -43,24 +43,30 @@ OF_TENANT = {
     "substring": f'{OWN} |> filter(n => contains(n.remark, "late")) |> take(2)',
     "state": f'len({OWN} |> filter(n => get_status(n.id) == "open"))',
     "keys": 'notes.keys |> filter(k => starts_with(k, "{org}/"))',
+    "slug": 'slugs.keys |> filter(k => k[0] == "org-{org}") |> take(5)',
+    "flagged": f'{OWN} |> filter(n => n.is_open) |> sort_by("id") |> take(2)',
 }
 OF_SLOT = {
     "size": "notes.len",
+    "constant": "len(notes.values |> filter(n => n.size == 1))",
     "smallest": 'notes.values |> sort_by("size") |> take(2)',
     "all_matches": 'len(notes.values |> text_search("red", "body"))',
     "all_open": 'notes.values |> filter(n => get_status(n.id) == "open") |> take(2)',
 }
 QUERIES = OF_TENANT | OF_SLOT
 PROGRAM = """
-cell type Note { id: String, org: Int, size: Int, body: String, tags: List<String>, remark: String }
+cell type Note {
+    id: String, org: Int, size: Int, body: String, tags: List<String>, remark: String, is_open: Bool
+}
 cell Bank {
     memory {
         notes: Map<String, Note> [persistent]
+        slugs: Map<(String, Int), Int> [persistent]
         results: Map<Int, String> [persistent]
     }
     state review { initial: open  open -> closed  closed -> open }
     on _note(id: String, org: Int) -> Note {
-        return { id, org, size: 1, body: "red fox", tags: [], remark: "" }
+        return { id, org, size: 1, body: "red fox", tags: [], remark: "", is_open: true }
     }
     on put(id: String, org: Int) { notes.set(id, _note(id, org)) }
     on fill(org: Int, rows: Int) { for n in range(0, rows) { put("{org}/{n}", org) } }
@@ -73,12 +79,14 @@ cell Bank {
         put(id, org)
         notes.delete("{org}/")
         forget(id)
+        slugs.delete(("org-{org}", 1))
     }
     on insert(org: Int) { put("{org}/", org) }
     on insert_long(org: Int) {
         let tags = range(0, 50) |> map(n => "t{n}")
         notes.set("{org}/", { ..._note("{org}/", org), tags, body: "red fox " + join(tags, " ") })
     }
+    on add_slug(org: Int) { slugs.set(("org-{org}", 1), 1) }
     on remove(org: Int) { notes.delete("{org}/0") }
     on move_blindly(org: Int) { put("{org}/0", 9) }
     on resize(org: Int) { notes.set("{org}/0", { ...notes["{org}/0"], size: 5 }) }
@@ -88,6 +96,7 @@ cell Bank {
 }
 """
 WRITES = "insert", "insert_long", "remove", "move_blindly", "resize", "comment", "close"
+WRITES += ("add_slug",)
 
 
 def source_with(*queries):
@@ -169,6 +178,27 @@ def test_other_tenants_wait_only_for_the_handlers_that_explain_names(database_ur
     run(test)
     named = {lock.name for lock in slot_locks(load_program(source_with(*QUERIES)))}
     assert serializing == named == {f"Bank.use_{query}" for query in OF_SLOT}
+
+
+@pytest.mark.usefixtures("impatient")
+def test_many_new_rows_lock_more_than_a_column_that_tenants_share(database_url, monkeypatch):
+    async def test():
+        async with (
+            two_nodes(database_url, monkeypatch, ["flagged"]) as (first, second),
+            uncommitted(monkeypatch, first, "fill", 300, 33),
+        ):
+            assert not await has_to_wait(second, "use_flagged", 1)
+            assert await has_to_wait(second, "use_flagged", 300)
+
+    monkeypatch.setattr(limits, "POSTGRES_KEY_LOCKS", 60)
+    run(test)
+
+
+def test_explain_names_a_loop_over_all_rows_of_a_tenant():
+    loops = f"""on all(org: Int) {{ for note in {OWN} {{ notes.delete(note.id) }} }}
+        on some(org: Int) {{ for note in {OWN} |> take(5) {{ notes.delete(note.id) }} }}"""
+    (lock,) = slot_locks(load_program(PROGRAM.replace("HANDLERS", loops)))
+    assert lock.name == "Bank.all"
 
 
 @pytest.mark.usefixtures("impatient")

@@ -25,7 +25,6 @@ REASONS = {
     'rows[sealed[k]?.next ?? ""]': "a read depends on a row of the encrypted slot 'sealed'",
     'rows[own[k]?.next ?? ""]': "a read depends on a row of the local slot 'own'",
     "sealed.values |> find(r => r.next == k)": "it queries the encrypted slot 'sealed'",
-    "rows[k] } scale { shard: rows": "the program has `shard`",
 }
 
 

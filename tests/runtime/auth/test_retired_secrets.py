@@ -5,7 +5,13 @@ import time
 import pytest
 
 from somart.core.http.auth.credentials import credentials_of
-from somart.core.http.auth.retired_secrets import IN_USE, seal, unseal
+from somart.core.http.auth.retired_secrets import (
+    IN_USE,
+    ended_sessions_warning,
+    mark_in_use,
+    seal,
+    unseal,
+)
 from somart.core.http.auth.session_keys import SESSION_KEY
 from somart.core.http.auth.sessions import SessionSigner
 from somart.core.protocols.wire.messages import SessionKey
@@ -57,3 +63,11 @@ def test_a_retired_secret_signs_no_later_session(login_day, today, is_valid):
     node.accept_retired([SessionKey(DAY * 1000, OLD)])
     token = forger.token(Session("ann", (), id=1, started=login_day * DAY * 1000))
     assert (node.read(token) is not None) == is_valid
+
+
+def test_a_secret_of_an_earlier_release_gets_a_warning(tmp_path):
+    assert not ended_sessions_warning(tmp_path)
+    (tmp_path / "session.key").write_bytes(bytes(32))
+    assert "first run this version" in ended_sessions_warning(tmp_path)
+    mark_in_use(tmp_path, True)
+    assert not ended_sessions_warning(tmp_path)

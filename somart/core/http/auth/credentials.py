@@ -18,7 +18,7 @@ from ...model.program_spec import ManifestSpec
 from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
-from .retired_secrets import RetiredKeyRing, mark_in_use
+from .retired_secrets import RetiredKeyRing, ended_sessions_warning, mark_in_use
 from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of, signing_secret_of
 from .session_keys import SESSION_KEY
 from .sessions import SessionSigner
@@ -77,6 +77,8 @@ def credentials_of(
         if own or manifest.auth.get("secret"):
             mark_in_use(data, bool(own))
         else:
+            if log and (warning := ended_sessions_warning(data)):
+                log(warning)
             retired = _retire_generated(data, secret, signer)
     return Credentials(
         signer,

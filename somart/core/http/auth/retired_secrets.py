@@ -77,6 +77,17 @@ def secrets_in_use(folder: Path, now: int) -> list[SessionKey]:
     return [SessionKey(now, secret) for secret in secrets if len(secret) >= SHORTEST]
 
 
+def ended_sessions_warning(folder: Path) -> str:
+    """Return a warning if a directory has a generated secret that is not carried over, or ""."""
+    is_recorded = (folder / IN_USE).exists() or (folder / RETIRED_KEYS).exists()
+    if is_recorded or not (folder / SESSION_KEY).exists():
+        return ""
+    return (
+        f"warning: any sessions that '{folder / SESSION_KEY}' has signed end. To keep them, first"
+        " run this version of Soma there without a cluster secret; otherwise delete that file"
+    )
+
+
 def sealed_secrets(folder: Path) -> list[SessionKey]:
     """Return the retired secrets that a directory has stored."""
     with suppress(OSError, msgspec.MsgspecError):

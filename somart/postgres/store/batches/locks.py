@@ -35,6 +35,8 @@ _TURN, _TABLE, _KEY, _PREFIX = (0x534F << 48 | kind << 46 for kind in range(4))
 
 _WORD = re.compile(rb"[\0-/]*+[^\0-/]++(?=[\0-/])")
 """The start of a key up to a separator, such as `/` or the space that ends a tuple's component."""
+_COMPONENT = re.compile(rb"\('[^\0- ]++(?=[\0- ])")
+"""The first component of a tuple key if that is a String, which may have several words."""
 _FEW_PREFIXES = 32
 _KEY_GROUP = b"\xff"
 """Distinguishes the group of the keys with a first word from their prefix."""
@@ -72,10 +74,17 @@ def _locked_parts(index: Index, entries: Sequence[bytes]) -> list[tuple[bytes, .
     return [tuple(index.parts(entry)[start:end]) for entry in entries]
 
 
+def _key_prefixes(key: bytes) -> list[bytes]:
+    """Return a key's first word and, if that is longer, its first component."""
+    if (word := _WORD.match(key)) is None:
+        return []
+    component = _COMPONENT.match(key)
+    return [word[0], component[0]] if component and component.end() > word.end() else [word[0]]
+
+
 def prefix_names(write: Write) -> Iterator[bytes]:
     """Yield each `LockScope.name` with a prefix under which a write puts its row."""
-    if word := _WORD.match(write.table.encode_key(write.key)):
-        yield word[0]
+    yield from _key_prefixes(write.table.encode_key(write.key))
     for index, stored in write.table.indexes.items():
         for parts in _locked_parts(index, write.entries(index)):
             yield from (stored.id + prefix for prefix in accumulate(parts))
@@ -95,9 +104,11 @@ def scope_of(request: Request, wanted: IndexRange | None, has_pending: bool) -> 
 
 
 def _key_scope(request: Request) -> LockScope:
-    word = _WORD.match(request.low)
-    if word and request.high <= word[0] + b"0":
-        return LockScope(b"", (word[0],), word[0])
+    match _key_prefixes(request.low):
+        case [word, component] if request.high <= component + b"!":
+            return LockScope(b"", (word, component.removeprefix(word)), component)
+        case [word, *_] if request.high <= word + b"0":
+            return LockScope(b"", (word,), word)
     return LockScope(b"")
 
 
@@ -145,13 +156,15 @@ class _TableLocks:
             self._add(_KEY, self._table.encode_key(key), exclusive)
 
     def add_replaced(self, key: Key) -> None:
-        if word := _WORD.match(self._table.encode_key(key)):
-            self._add(_PREFIX, _KEY_GROUP + word[0], False)
+        for prefix in _key_prefixes(self._table.encode_key(key)):
+            self._add(_PREFIX, _KEY_GROUP + prefix, False)
 
     def add_range(self, scope: LockScope, seen: Collection[Key]) -> None:
         self._add(_PREFIX, scope.name, True)
-        if len(scope.prefix) > 1:  # a coarse writer locks only this
-            self._add(_PREFIX, scope.index_id + scope.prefix[0], False)
+        for shorter in accumulate(scope.prefix[:-1]):  # a coarse writer locks only one of these
+            self._add(_PREFIX, scope.index_id + shorter, False)
+        if len(scope.prefix) > 1 and not scope.index_id:  # older writers lock only the first word
+            self.excludes_older = True
         if not (scope.needs_group or (self._is_coarse and scope.group and seen)):
             for key in seen:
                 self.add_row(key, False)
@@ -169,21 +182,22 @@ class _TableLocks:
             return
         self._add(_PREFIX, b"", False)
         for change in changes.by_key.values():
-            if change.new and (word := _WORD.match(change.new[0])):
-                self._add(_PREFIX, word[0], False)
+            for key in change.new:
+                for prefix in _key_prefixes(key):
+                    self._add(_PREFIX, prefix, False)
 
     def _add_entries(self, index: Index, changes: IndexChanges) -> None:
         index_id = self._table.indexes[index].id
         self.excludes_older |= _omits_words(index)
         self._add(_PREFIX, index_id, False)
         added = {x for change in changes.by_key.values() for x in _locked_parts(index, change.new)}
-        prefixes = {prefix for parts in added for prefix in accumulate(parts)}
-        # The first column of another index may be one that tenants have in common.
-        is_shortened = self._is_coarse and len(prefixes) > _FEW_PREFIXES
-        if is_shortened:
-            prefixes = {parts[0] for parts in added}
-        for prefix in prefixes:
-            self._add(_PREFIX, index_id + prefix, is_shortened)
+        width = longest = max(map(len, added), default=0)
+        # As many columns as fit, since tenants may have the values of the first ones in common.
+        while self._is_coarse and width > 1 and len({x[:width] for x in added}) > _FEW_PREFIXES:
+            width -= 1
+        for parts in {parts[:width] for parts in added}:
+            for length, prefix in enumerate(accumulate(parts), 1):
+                self._add(_PREFIX, index_id + prefix, length == width < longest)
 
 
 class _TableUse:
