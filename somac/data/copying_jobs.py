@@ -71,10 +71,24 @@ def is_backfilled(program: Program, table: str, field: str) -> bool:
 
 
 def _repeats(program: Program, body: Body) -> bool:
-    """Return whether a body has a loop, or calls or enqueues itself."""
+    """Return whether a body is a timer, has a loop, or calls or enqueues itself."""
+    lambdas = (node for node in walk(body.root) if isinstance(node, n.Lambda))
+    if body.kind == "every" or any(_writes(program, body, node) for node in lambdas):
+        return True
     if any(isinstance(node, n.Each | n.For | n.While) for node in walk(body.root)):
         return True
     return any(successor.root is body.root for successor in _successors(program, body))
+
+
+def _writes(program: Program, body: Body, function: n.Lambda) -> bool:
+    effects = effects_of(program)
+    for node in walk(function):
+        operation = effects.at(body, node)
+        called = (effects.summary(edge.callee) for edge in effects.graph.edges_at(body, node))
+        own = Effect.NONE if operation is None else operation.effects
+        if any(effect & Effect.WRITE_SLOT for effect in (own, *called)):
+            return True
+    return False
 
 
 def _successors(program: Program, body: Body) -> Iterator[Body]:

@@ -14,7 +14,7 @@ from ...frontend.program import Program, sections
 from ...load import load
 from ...resolve.stored.meaning import migration_digests
 from ...resolve.stored.stored_names import stored_names
-from .git_revision import checked_out, file_at, is_shallow, revisions_of
+from .git_revision import checked_out, file_at, revisions_of
 
 
 class MigrationEdits:
@@ -47,16 +47,16 @@ class MigrationEdits:
                 digest = earlier
             self.digests.setdefault(path, {})[str(migration.number)] = digest
 
-    def unverifiable(self) -> Iterator[MigrationFinding]:
-        """Yield the drafts whose first finished text is in commits that this clone lacks."""
+    def drafts(self) -> Iterator[MigrationFinding]:
+        """Yield the migrations whose first finished text only git's history has."""
         for path, digests in self._recorded.digests.items():
             for number, digest in digests.items():
-                if digest == DRAFT and is_shallow(self._path):
+                if digest == DRAFT:
                     text = (
-                        f"migration {number} of '{path}' was recorded with a `todo`, and this"
-                        " shallow clone cannot show whether it was edited since"
+                        f"migration {number} of '{path}' was recorded with a `todo`, so only a"
+                        " full clone can show whether it was edited since"
                     )
-                    hint = "run `soma migrate --write` in a full clone, and commit what it writes"
+                    hint = "run `soma migrate --write` there, and commit what it writes"
                     yield MigrationFinding("breaks", text, hint)
 
     def _earlier_digest(self, path: str, migration: n.Migration) -> str:

@@ -17,9 +17,9 @@ from ...data.schema_entries import entries_of
 from ...data.schema_file import read_schema_file, schema_path
 from ...frontend.base.gc_pause import gc_paused
 from ...input_files import changed_paths
-from ..base.terminal import print_error, print_stdout
+from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import CompilationUnit, runnable
-from .git_revision import checked_out, has_program, is_revision
+from .git_revision import checked_out, has_program, is_revision, is_shallow
 from .migrate import Form, Report, compare_units, conclude
 from .migrate_baseline import Version, default_baseline, read_unit, version_of
 from .migrate_edits import MigrationEdits
@@ -54,7 +54,11 @@ def _check(unit: CompilationUnit, form: Form, require_rolling: bool) -> int:
         problems = _problems(version)
     if not (problems or unit.errors):
         edits = MigrationEdits(unit.program, read_schema_file(unit.path))
-        problems = edits.findings or list(edits.unverifiable())
+        drafts = list(edits.drafts())
+        problems = edits.findings or (drafts if drafts and is_shallow(unit.path) else [])
+        if not problems:
+            for draft in drafts:
+                print_stderr(f"warning: {draft.text}: {draft.hint}")
     if problems and form == "json":
         return conclude(Report(problems, None), form, True, require_rolling)
     for problem in problems:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Sequence
 from typing import TYPE_CHECKING
 
 from somart.core.values import Value, text
@@ -67,7 +67,9 @@ class TenantRows:
                 continue
             referring = {key.rule.referring_path[0] for key in table.references}
             paths = {name: name for name in table.fields if name in usual}
-            for path, name in (paths or dict(_named_keys(program, table, usual))).items():
+            if not paths and self._root not in reached_from(table):
+                paths = _named_keys(program, table, usual)
+            for path, name in paths.items():
                 if path not in referring:
                     self._links[table].append(([path], self._root, usual[name]))
                     self.assumed.append(f"{table.name}.{path}")
@@ -107,10 +109,10 @@ class TenantRows:
         return belongs
 
 
-def _named_keys(
-    program: Program, table: CopiedTable, names: Container[str]
-) -> Iterator[tuple[str, str]]:
-    """Yield the parts of a key with one of some names, as in `counters.set((org, series), n)`."""
+def _named_keys(program: Program, table: CopiedTable, names: Container[str]) -> dict[str, str]:
+    """Return the parts of a key that always have one of some names, as in `set((org, kind), n)`."""
+    named: dict[str, str] = {}
+    others: set[str] = set()
     effects = effects_of(program)
     for write in effects.in_bodies(effects.graph.bodies):
         if write.slot is None or write.name != "set" or not write.args:
@@ -123,7 +125,10 @@ def _named_keys(
             parts = {f"{KEY}[{position}]": part for position, part in enumerate(key.items)}
         for path, part in parts.items():
             if isinstance(part, n.Name | n.Field) and part.name in names:
-                yield path, part.name
+                named[path] = part.name
+            else:
+                others.add(path)
+    return {path: name for path, name in named.items() if path not in others}
 
 
 def _owners(table: CopiedTable) -> list[Reference]:

@@ -1135,7 +1135,7 @@ MIGRATION_TAKEOVER_SECONDS = 3.0
 """How long a migration makes no progress before another node continues it."""
 
 BACKFILL_REPORTED_ROWS = 20
-"""How many cleared fields the log names when a backfill has run again after a rollback."""
+"""How many rows the log names for each field when a backfill has run again after a rollback."""
 
 MIGRATION_LOG_SECONDS = 5.0
 """The interval between two lines about a migration's progress."""

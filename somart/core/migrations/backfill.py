@@ -6,12 +6,12 @@ their stored rows have the types that its file declares, apart from compatible c
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
-from ..base import limits
 from ..context.call_context import BY_HAND, SYSTEM, CallContext
 from ..errors import FAILURES, as_soma_error
 from ..model.migration_spec import ConversionSpec
@@ -21,7 +21,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn import preempt
 from ..txn.cell import BACKFILL
 from ..txn.transaction import CURRENT, drive, repeatable
-from ..values import Value, debug, equal, text
+from ..values import Value, debug, equal
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .backfill_ids import BackfillIds
@@ -33,6 +33,20 @@ from .later_fields import CopiedRecords
 
 ProgramView = Callable[[TransactionReader], TransactionReader]
 """Returns a reader that shows stored rows in the form that the program declares."""
+
+_TRIAL_ID = 1 << 52
+_UNIX_TIME_FROM = 10**9
+_TIME_SHIFT = 40_000_000_001
+"""Over a year, whether it is taken for seconds or for milliseconds."""
+
+
+def _at_another_time(drawn: Value) -> Value:
+    """Return a later Unix time or ISO date for such a value, and any other as it is."""
+    if type(drawn) in (int, float) and drawn >= _UNIX_TIME_FROM:
+        return drawn + _TIME_SHIFT
+    if type(drawn) is str and re.match(r"\d{4}-", drawn):
+        return f"{int(drawn[:4]) + 4}{drawn[4:]}"
+    return drawn
 
 
 class Backfill:
@@ -52,8 +66,8 @@ class Backfill:
         self._earlier = earlier_run(cell.history(CURRENT.get()), self._migration)
         self._key: Key = None
         """That of the current row."""
-        self._drawn: list[Value] = []
-        """The ids, random values and times of the current row."""
+        self._trial = 0
+        """1 or 2 in the runs of `_report_outdated`, which get different ids and times."""
         self._calls: Counter[object] = Counter()
         self.slots: dict[str, BackfillSlot] = {}
         for spec in self._migration.backfill_slots:
@@ -85,10 +99,10 @@ class Backfill:
 
     def next_id(self, keyed: Sequence[str], holders: Sequence[str]) -> int:
         """Return an id, given the names of the slots in whose keys and rows it is stored."""
+        if self._trial:
+            return _TRIAL_ID + self._trial
         slots = self.slots
-        number = self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
-        self._drawn.append(number)
-        return number
+        return self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
 
     def draw(self, builtin: Callable[..., Value], *args: Value) -> Value:
         """Return the result of `uuid`, `now` or the like, which stays the same in a rerun.
@@ -100,8 +114,8 @@ class Backfill:
         occurrence = call, self._calls[call]
         if occurrence not in self._cell.backfills.draws:
             self._cell.backfills.draws[occurrence] = builtin(*args)
-        self._drawn.append(self._cell.backfills.draws[occurrence])
-        return self._drawn[-1]
+        drawn = self._cell.backfills.draws[occurrence]
+        return _at_another_time(drawn) if self._trial > 1 else drawn
 
     # --- rows -------------------------------------------------------------------------------------
 
@@ -139,7 +153,6 @@ class Backfill:
         source = self._source
         self._key = key
         self._seen.clear()
-        self._drawn.clear()
         self._copies.clear()
         for used in self.slots.values():
             used.replaced.clear()
@@ -202,7 +215,7 @@ class Backfill:
             if name in known or name not in old.value:
                 filled[name] = new[name]
             else:
-                self._report(self._cell.backfills.left_empty, name, visible_key)
+                self._cell.backfills.left_empty.add(self._step.source, name, visible_key)
         if filled:
             source.store(key, old.value | filled, old)
 
@@ -220,22 +233,32 @@ class Backfill:
             source.replaced.clear()
 
     def _report_outdated(self, key: Key, visible_key: Value, row: dict[str, Value]) -> None:
-        """Name the filled fields whose inputs the earlier version may have changed."""
+        """Name the filled fields whose inputs the earlier version may have changed.
+
+        A field that differs between two trials comes from an id, a random value or the time.
+        """
+        first, second = (self._refilled(key, visible_key, row, trial) for trial in (1, 2))
+        for name in self._step.fills:
+            is_repeatable = equal(first.get(name), second.get(name))
+            if (
+                is_repeatable
+                and row.get(name) is not None
+                and not equal(row[name], first.get(name))
+            ):
+                self._cell.backfills.outdated.add(self._step.source, name, visible_key)
+
+    def _refilled(
+        self, key: Key, visible_key: Value, row: dict[str, Value], trial: int
+    ) -> dict[str, Value]:
+        self._trial = trial
         try:
-            new = self._try_on(key, visible_key, row | dict.fromkeys(self._step.fills))
+            return self._try_on(key, visible_key, row | dict.fromkeys(self._step.fills))
         except FAILURES as failure:
             if as_soma_error(failure).kind in TRANSIENT:
                 raise
-            new = {}  # the stored values stay, so this does not stop the migration
-        for name in self._step.fills:
-            is_drawn = any(text(drawn) in text(new.get(name)) for drawn in self._drawn)
-            if row.get(name) is not None and not is_drawn and not equal(row[name], new.get(name)):
-                self._report(self._cell.backfills.outdated, name, visible_key)
-
-    def _report(self, reported: dict[str, None], field: str, visible_key: Value) -> None:
-        if len(reported) < limits.BACKFILL_REPORTED_ROWS:
-            row = f"row {excerpt(visible_key)} of slot '{self._step.source}'"
-            reported[f"'{field}' in {row}"] = None
+            return {}  # the stored values stay, so this does not stop the migration
+        finally:
+            self._trial = 0
 
     def _check_rules(self) -> None:
         """Raise SomaError if the writes for one row violate an invariant, rule or foreign key."""

@@ -23,10 +23,11 @@ from ..txn.cell import Cell
 from ..txn.owner import SlotSpec
 from ..txn.slots.file_store import misplaced_file
 from ..txn.slots.slot import Slot
+from ..txn.slots.slot_history import Position
 from ..txn.transaction import Transaction
 from ..values import Value
 from .converter import Converter, Rows
-from .fills import FILLS, as_seen_by, set_back
+from .fills import FILLS, ReportedFields, as_seen_by, set_back
 from .history import Fence, conflict, last_pruned
 from .progress import PROGRESS, MigrationProgress
 from .row_types import RowTypes
@@ -54,9 +55,9 @@ class BackfillState:
     """The slots that they read, by the number of the migration and their names in it."""
     draws: dict[object, Value] = field(default_factory=dict)
     """The random values and times of the current step."""
-    left_empty: dict[str, None] = field(default_factory=dict)
+    left_empty: ReportedFields = field(default_factory=ReportedFields)
     """Some fields that a second run has not filled, for the log."""
-    outdated: dict[str, None] = field(default_factory=dict)
+    outdated: ReportedFields = field(default_factory=ReportedFields)
     """Likewise, some filled fields to which it would now give other values."""
 
 
@@ -263,14 +264,17 @@ class CellMigrations:
             row = {**history, _BACKFILLED: history.get(_BACKFILLED, {}) | ends}
             transaction.write(self.table, _HISTORY, TableEntry(row))
 
-    def backfill_since(self, reader: Reader, table: str, time: int) -> int:
-        """Return a migration whose backfill of a `versioned` slot ended after a time, or else 0."""
+    def backfill_since(self, reader: Reader, table: str, version: Position) -> int:
+        """Return a migration whose backfill may have missed a version of a row, or else 0."""
         fence, _ = self.fence(reader)
-        for number in range(fence.done + 1, fence.started + 1):
-            if table in self._backfilled_histories(number):
-                return number
+        started = (number for number in self.migrations if number <= fence.started)
+        last = max((x for x in started if table in self._backfilled_histories(x)), default=0)
+        if last > fence.done:
+            return last
         number, ended = self.history(reader).get(_BACKFILLED, {}).get(table, (0, 0))
-        return number if time <= ended else 0
+        if not number and not version.sequence:  # Soma 0.6 has recorded neither
+            return last
+        return number if version.at <= ended else 0
 
     def forbid_rollback(self, transaction: Transaction, number: int) -> None:
         """Exclude the versions before migration `number`, even if it was only to fill fields."""

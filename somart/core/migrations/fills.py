@@ -12,8 +12,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from ..base import limits
 from ..model.migration_spec import MigrationSpec
 from ..storage.rows import Key
+from ..values import Value
+from ..values.string_format import excerpt
 from .history import Fence
 from .progress import BACKFILLING, CHECKING, WAITING, MigrationProgress
 
@@ -37,6 +40,26 @@ class EarlierRun(NamedTuple):
     def has_passed(self, index: int, key: Key) -> bool:
         """Return whether the backfill at `index` had gone past a key."""
         return self.is_complete or (index, key) <= tuple(self.cursor)
+
+
+class ReportedFields:
+    """The first rows of each field that a repeated backfill names in the log."""
+
+    def __init__(self) -> None:
+        self._keys: dict[tuple[str, str], dict[str, None]] = {}
+
+    def add(self, slot: str, field: str, key: Value) -> None:
+        keys = self._keys.setdefault((slot, field), {})
+        is_full = len(keys) >= limits.BACKFILL_REPORTED_ROWS and excerpt(key) not in keys
+        keys["and further rows" if is_full else excerpt(key)] = None
+
+    def take(self) -> str:
+        """Return them as text, and forget them."""
+        reported, self._keys = self._keys, {}
+        return "; ".join(
+            f"'{field}' in row {', '.join(keys)} of slot '{slot}'"
+            for (slot, field), keys in reported.items()
+        )
 
 
 def earlier_run(history: StoredHistory, migration: MigrationSpec) -> EarlierRun:

@@ -536,19 +536,17 @@ class CellRunner:
         self._unvalidated = min(self._unvalidated, fence.done)
 
     def _report_end(self, title: str) -> None:
-        if left_empty := self._cell.backfills.left_empty:
+        if left_empty := self._cell.backfills.left_empty.take():
             self._log(
                 f"warning: {title} has run again after a rollback, and has not filled fields that"
-                f" this version had stored as (), such as {', '.join(left_empty)}"
+                f" this version had stored as (), such as {left_empty}"
             )
-            left_empty.clear()
-        if outdated := self._cell.backfills.outdated:
+        if outdated := self._cell.backfills.outdated.take():
             self._log(
                 f"warning: {title} has run again after a rollback, and has kept fields that it"
-                f" would now fill differently, such as {', '.join(outdated)}. If the earlier"
+                f" would now fill differently, such as {outdated}. If the earlier"
                 " version has edited those rows, correct them with `soma eval --write`"
             )
-            outdated.clear()
         self._log(f"{title}: done")
 
     def _report_readiness(self, fence: Fence) -> None:

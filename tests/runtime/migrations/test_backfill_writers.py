@@ -163,11 +163,12 @@ def test_rows_from_a_rollback_are_filled_once(project, capsys):
 
 def test_a_row_that_was_edited_during_a_rollback_is_reported(project, capsys):
     previous = project.spec()
-    fields = {"{ name: String": "{ name: String, token: String?, label: String?"}
-    backfill(project, fields, "orgs", "orgs.set(key, { ...row, token: uuid(), label: row.name })")
+    fields = {"{ name: String": "{ name: String, token: String?, label: String?, n: Int?, at: Int?"}
+    values = "token: sha256(uuid()), label: row.name, n: next_id(), at: now_ms() + 9"
+    backfill(project, fields, "orgs", f"orgs.set(key, {{ ...row, {values} }})")
     before = tokens(project)
     with project.started(spec=previous) as call:
-        call("put", 2, {"name": "renamed"})
+        call("put", 2, {"name": "0123456789"})
     assert tokens(project) == before
     assert "differently, such as 'label' in row 2 of slot 'orgs'. If" in capsys.readouterr().out
 

@@ -92,10 +92,10 @@ def restore_warning(app: App, view: SlotView, change: str) -> str:
     """Return the warning that a backfill may have missed the version before a change, or ""."""
     cells = app.migrations.cells if app.migrations else ()
     for cell in (cell for cell in cells if cell.version):
-        if number := cell.backfill_since(CURRENT.get(), view.decl.table, Position.of(change).at):
+        if number := cell.backfill_since(CURRENT.get(), view.decl.table, Position.of(change)):
             return (
-                f"the backfill in migration {number} of {cell.cell.soma_name} has not been applied"
-                " to this version: correct its values afterwards, or recover the row from a backup"
+                f"the backfill in migration {number} of {cell.cell.soma_name} may have missed"
+                " this version: correct its values afterwards, or recover the row from a backup"
             )
     return ""
 
