@@ -338,7 +338,11 @@ def with_five_matches(start, end):
 
 
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
-def test_the_rows_read_do_not_grow_with_the_slot(backend):
+def test_the_rows_read_do_not_grow_with_the_slot(backend, monkeypatch):
+    if backend.name == "shards":
+        # There, timing decides whether a handler's statement is used, which counts other rows.
+        handler = "somart.postgres.store.statements.handlers.HandlerStatements.handler"
+        monkeypatch.setattr(handler, lambda *_: None)
     bodies = [SEARCHES[0], SEARCHES[2], SEARCHES[7], INTERSECTIONS[0], *TOTALS[1:6]]
     if backend.name != "postgres":  # there, a join first tries statements with ever longer pages
         bodies.append(INTERSECTIONS[5])

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell, Lambda, ScaleSpec, Value, read_ahead, std
+from ._somart import Cell, Lambda, ScaleSpec, Value, ops, preempt, read_ahead, std
 
 if TYPE_CHECKING:
     from .chat import Chat
@@ -40,9 +40,19 @@ class _ChatBase(Cell):
             "responses": ("404",),
             "memory_only": True,
             "affinity": {"messages": "room", "#states": ""},
+            "read_plan": (_PLANS.read_plan("Chat.history"), {}),
+            "grows": True,
+            "straight_line": True,
             "changes": False,
         },
-        "room_list": {"memory_only": True, "affinity": {"rooms": ""}, "changes": False},
+        "room_list": {
+            "memory_only": True,
+            "affinity": {"rooms": ""},
+            "read_plan": (_PLANS.read_plan("Chat.room_list"), {}),
+            "grows": True,
+            "straight_line": True,
+            "changes": False,
+        },
         "people": {"changes": False},
         "events": {
             "returns": "Map",
@@ -80,6 +90,23 @@ class _ChatBase(Cell):
             std.Junction("&&", (std.Comparison(".room:String", "has substring", room), None))
         )
 
+    def soma_query_history_messages_straight(self: Chat, room: Value, soma_rows: Value) -> Value:
+        """messages.values
+        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell:48"""
+        return (
+            std.slot_query(self.messages, "values")
+            .filter(
+                Lambda(
+                    "m",
+                    lambda m: m["room"] == room and soma_rows.status(self, m["id"]) != "expired",
+                ),
+                condition=std.Junction("&&", (std.Comparison(".room:String", "==", room), None)),
+            )
+            .requiring(
+                std.Junction("&&", (std.Comparison(".room:String", "has substring", room), None))
+            )
+        )
+
     def soma_query_every_messages(self: Chat, oldest: Value) -> Value:
         """messages.values |> filter(m => m.sent_ms < oldest) — app.cell:64"""
 
@@ -95,6 +122,31 @@ class _ChatBase(Cell):
             _PLANS.shape("filter by sent_ms"),
             lambda: (oldest,),
             _soma_query,
+        )
+
+    def soma_straight_history(self: Chat, soma_rows: std.Snapshot, room: Value) -> Value:
+        return [
+            self.soma_straight_view(soma_rows, m["id"])
+            for m in preempt.paced(
+                std.sort_by_keys(
+                    self.soma_query_history_messages_straight(room, soma_rows).run(),
+                    std.Order({}),
+                    (Lambda("m", lambda m: m["sent_ms"]), "asc"),
+                )
+            )
+        ]
+
+    def soma_straight_room_list(self: Chat, soma_rows: std.Snapshot) -> Value:
+        return self.rooms.local.values()
+
+    def soma_straight_view(self: Chat, soma_rows: std.Snapshot, id_: Value) -> Value:
+        found = soma_rows[self.messages].get(id_)
+        if found is None:
+            raise ops.rejected(404, f"unknown message {id_}")
+        return self.app.codecs.typed(
+            std.with_(found, "status", soma_rows.status(self, id_)),
+            "MessageView",
+            "result of 'view'",
         )
 
     def soma_keys_deliver(
