@@ -226,7 +226,8 @@ class _Step:
         self._target(target)
         action = "recovery" if self._request.step == "recover" else "import"
         author = f"{action} by {self._request.by}"
-        with call_scope(self._cells[target].soma_path, BY_HAND, author, SYSTEM):
+        with call_scope(self._cells[target].soma_path, BY_HAND, author, SYSTEM) as call:
+            call.moves_rows = True
             return await self._app.run(self._cells[target], True, body, args)
 
     async def list_log(self) -> None:

@@ -128,6 +128,7 @@ class CallContext:
         "has_old_arguments",
         "has_secrets",
         "in_batches",
+        "moves_rows",
         "origin",
         "round_trips",
         "rows_read",
@@ -151,6 +152,8 @@ class CallContext:
         """Whether it runs a job or loop whose stored values violate the constraint of a field."""
         self.has_secrets = False
         """Whether the call has used an `encrypted` slot."""
+        self.moves_rows = False
+        """Whether it is an import or a backfill, whose rows may arrive after their states."""
         self.rows_read = self.round_trips = 0
         """The sums over all its transactions and their reruns."""
 

@@ -130,6 +130,7 @@ class Backfill:
         author = f"backfill in migration {self._migration.number} of {cell.soma_name}"
         cause = transaction.cause
         transaction.cause = CallContext(cell.soma_path, BY_HAND, author, SYSTEM)
+        transaction.cause.moves_rows = True
         token = BACKFILL.set(self)
         try:
             # A row may fail only because an earlier one awaits a fetch, so fetches come first.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from functools import partial
 
-from ..context.call_context import OPERATOR
 from ..model.policy_spec import IDENTITY
 from ..model.slot_properties import SlotRules
 from ..storage.fetching import gather
@@ -53,10 +52,9 @@ class RowLifetime:
         transaction, entity = CURRENT.get(), unescaped(key)
         if self._tokens is not None:
             transaction.write(self._tokens, key, None)
-        is_import = transaction.cause is None or transaction.cause.by == OPERATOR
-        if is_import:
+        if transaction.cause is None or transaction.cause.moves_rows:
             return
-        for machine in self.machines:  # states may be imported first
+        for machine in self.machines:
             state = machine.stored_key(transaction, entity)
             # The system may make a transition before it stores the row.
             if is_written(self._table, key) or not is_written(machine.table, state):

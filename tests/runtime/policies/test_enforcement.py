@@ -230,9 +230,10 @@ def test_a_replay_is_withheld_once_its_row_is_hidden(service):
     assert send("bob").status == 403
 
 
-def test_a_state_survives_the_import_of_its_row_and_a_move_by_the_runtime(service):
+@pytest.mark.parametrize("author", [{}, {"by": "ann@laptop"}])
+def test_a_state_survives_the_import_of_its_row_and_a_move_by_the_runtime(service, author):
     row = {"team": "red", "title": "imported", "size": 1}
-    payload = to_json({"step": "store", "rows": [encode([["A.docs", 7, row]])[1]]})
+    payload = to_json({"step": "store", "rows": [encode([["A.docs", 7, row]])[1]], **author})
     with App(service.spec) as app:
         app.call("A", "send", [7], SYSTEM)
         trio.run(import_rows, app, SimpleNamespace(payload=payload), print)
