@@ -23,6 +23,8 @@ from somart.core.values.scalars import SCALARS
 from somart.data_commands.evaluation import evaluate
 from somart.data_commands.literals import Literals, inert_text
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 cell type Shape { variants { Dot, Pair(Any, Any), Box { content: Any } } }
 cell Shop {
