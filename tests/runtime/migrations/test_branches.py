@@ -168,6 +168,9 @@ def test_a_forgotten_migration_fails_the_check_until_it_is_written(repository):
     shop.fill("to_string(old.cents)")
     shop.migrate("--check")  # although HEAD does not have the type that the migration takes
     shop.commit()
+    assert "was recorded with a `todo`" in shop.migrate("--check")
+    shop.migrate("--write")
+    shop.commit()
     assert shop.migrate("--check") == f"{SCHEMA} is up to date, and no migration is missing\n"
     assert shop.migrate("--require-rolling").startswith("warning: nothing was compared")
     assert shop.show()["cents"] == "5"
