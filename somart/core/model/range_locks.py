@@ -24,7 +24,7 @@ class LockedColumns(NamedTuple):
 
 def locked_columns(columns: Columns, fixed: int, has_states: bool) -> LockedColumns:
     """Return the columns for a range in which the first `fixed` ones have a single value."""
-    # Only the server knows a row's state, and a text has too many words to lock each.
+    # Only the server knows a row's state, and a string has too many words to lock each.
     start = 1 if has_states else 0
     prefix = list(takewhile(lambda column: not is_searched(column), columns[start:fixed]))
     group = list(takewhile(_can_name_group, prefix[:GROUP_COLUMNS]))

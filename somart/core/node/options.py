@@ -405,18 +405,18 @@ def _first(given: T | None, declared: T | None, default: T) -> T:
 
 def limits_of(declared: ServeSpec) -> ServeLimits:
     """Return the default server limits, overridden by those in the manifest."""
-    found = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
+    bounds = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
     if declared.queue_timeout is not None:
-        found = replace(found, queue_seconds=declared.queue_timeout)
+        bounds = replace(bounds, queue_seconds=declared.queue_timeout)
     if declared.max_connections is not None:
-        found = replace(found, connections=declared.max_connections)
+        bounds = replace(bounds, connections=declared.max_connections)
     if declared.max_streams is not None:
-        found = replace(found, streams=declared.max_streams)
+        bounds = replace(bounds, streams=declared.max_streams)
     if declared.max_body is not None:
-        found = replace(found, body_bytes=declared.max_body)
+        bounds = replace(bounds, body_bytes=declared.max_body)
     if declared.timeout is not None:
         seconds = declared.timeout
-        found = replace(found, request_seconds=seconds, send_seconds=seconds)
+        bounds = replace(bounds, request_seconds=seconds, send_seconds=seconds)
     if declared.grace is not None:
-        found = replace(found, grace_seconds=declared.grace)
-    return found
+        bounds = replace(bounds, grace_seconds=declared.grace)
+    return bounds
