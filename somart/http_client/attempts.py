@@ -45,6 +45,12 @@ def interruptible() -> Iterator[None]:
         attempt.on_stop.remove(attempt.scope.cancel)
 
 
+def note_endpoint(has_failed: bool) -> None:
+    """Tell the attempt whether a failure from now on is that of an untrusted URL."""
+    if (attempt := ATTEMPT.get()) is not None:
+        attempt.endpoint_failed = has_failed
+
+
 def note_status(status: int, headers: Mapping[str, str]) -> None:
     """Pass the `Retry-After` of a failing response on to the attempt."""
     attempt = ATTEMPT.get()

@@ -12,16 +12,19 @@ from typing import TYPE_CHECKING, Any
 from ..core.base import limits
 from ..core.base.error_tracking import guard_sentry_events
 from ..core.base.url_credentials import redacted, without_userinfo
-from ..core.context.external_effects import begin_effect, end_request, rule_out_effect
+from ..core.context.external_effects import SAFE_METHODS, begin_effect, end_request, rule_out_effect
+from ..core.context.job_context import ATTEMPT
 from ..core.std.web.client_sockets import reason
 from ..core.txn.transaction import CURRENT, waiting
-from .attempts import default_timeout_ms, note_status
+from ..core.values.value_types import Value
+from .attempts import default_timeout_ms, note_endpoint, note_status
 from .connection_limits import connection_limits
 from .decoding import Decompressor, media_type
 from .file_bodies import FileSink
 from .multipart import Part
-from .pool import client, port_of, ready
+from .pool import client, port_of, ready, untrusted_client
 from .proxies import proxy_for
+from .public_addresses import NotPublic, may_be_public
 from .response_body import BodySink, BodyTooLarge
 from .streaming import LambdaFailed, StreamSink
 from .tracing import client_span
@@ -64,6 +67,8 @@ class ClientRequest:
     """Receives the body of a successful response as it arrives, if it accepts its type."""
     as_file: bool = False
     """Whether the body of a successful response becomes a `File`."""
+    is_untrusted: bool = False
+    """Whether someone other than the operator has chosen the URL, which must then be public."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +80,14 @@ class ClientResponse:
     """The final URL after redirects, without userinfo."""
     redirected: bool
     body: BodySink
+    is_undelivered: bool
+    """Whether it is a redirect that stands in the way of a request with an effect."""
+
+    def delivery_failure(self) -> dict[str, Value]:
+        """Return the fields that fail a job whose request `is_undelivered`."""
+        why = f"the request was not delivered, but redirected with status {self.status}"
+        # Some servers redirect after they have acted, so a retry could repeat the effect.
+        return {"error": f"{redacted(self.url)}: {why}", "retry": False}
 
 
 class Cause(Enum):
@@ -87,6 +100,7 @@ class Cause(Enum):
     INCOMPLETE = auto()
     HEADERS = auto()
     NETWORK = auto()
+    NOT_PUBLIC = auto()
 
 
 class HTTPFailure(Exception):
@@ -108,15 +122,21 @@ async def send(request: ClientRequest) -> ClientResponse:
         import httpx
 
         timeout_ms = request.timeout_ms or default_timeout_ms()
+        note_endpoint(has_failed=request.is_untrusted)  # the job may time out before any response
         try:
             with trio.fail_after(timeout_ms / 1000) as timer:
-                return await _follow_redirects(request, timer)
+                response = await _follow_redirects(request, timer)
         except LambdaFailed as failed:
+            note_endpoint(has_failed=False)
             raise failed.error from None
+        except NotPublic as error:
+            raise HTTPFailure(Cause.NOT_PUBLIC, str(error)) from None
         except trio.TooSlowError:
             raise HTTPFailure(Cause.TIMEOUT, f"no answer within {timeout_ms} ms") from None
         except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
             raise _failure(error) from None
+    note_endpoint(has_failed=request.is_untrusted and response.status >= 300)
+    return response
 
 
 def _failure(error: Exception) -> HTTPFailure:
@@ -159,13 +179,13 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
     for hops in range(request.redirects + 1):
         url = outgoing.url
         _check_target(url)
-        sender = _client_for(outgoing)
+        sender = _client_for(outgoing, request.is_untrusted)
         with client_span(outgoing, request.headers, hops) as note_response:
             async with connection_limits().admit((url.host, port_of(url)), timer):
                 response = await _exchange(sender, outgoing)
                 try:
                     note_response(response.status_code)
-                    if response.next_request is None or not request.redirects:
+                    if response.next_request is None or not _may_follow(response, request):
                         return await _read_response(response, request, hops > 0)
                     outgoing = response.next_request
                 finally:
@@ -174,6 +194,27 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]
     raise HTTPFailure(Cause.REDIRECTS, f"more than {request.redirects} redirects")
+
+
+def _may_follow(redirect: httpx.Response, request: ClientRequest) -> bool:
+    """Return whether to send the request that a redirect asks for, which may be an empty GET."""
+    assert redirect.next_request is not None
+    keeps_body = redirect.next_request.method == redirect.request.method
+    return request.redirects > 0 and (keeps_body or not _is_undelivered(redirect, request))
+
+
+def _is_undelivered(response: httpx.Response, request: ClientRequest) -> bool:
+    """Return whether a request with an effect has failed if it gets no further than `response`."""
+    if response.request.method in SAFE_METHODS or not response.is_redirect:
+        return False
+    if request.is_untrusted:
+        return True
+    if response.status_code == 303:  # the server has acted, and points to the result
+        return False
+    if ATTEMPT.get() is not None:
+        return True
+    # Forms commonly use 302 for 303, and a caller that follows no redirects reads the status.
+    return response.status_code == 301 and request.redirects > 0
 
 
 async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
@@ -187,17 +228,21 @@ async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.
     begin_effect()
     try:
         response = await sender.send(request, stream=True, follow_redirects=False)
-    except (httpx.ConnectError, httpx.ConnectTimeout):
+    except (httpx.ConnectError, httpx.ConnectTimeout, NotPublic):
         rule_out_effect()
         raise
     end_request(request.method, response.status_code)
     return response
 
 
-def _client_for(request: httpx.Request) -> httpx.AsyncClient:
+def _client_for(request: httpx.Request, is_untrusted: bool) -> httpx.AsyncClient:
     transaction: Any = CURRENT.get(None)
     doubles, url = transaction and transaction.app.doubles, request.url
+    if is_untrusted and not may_be_public(url.host):  # before the stubs, so that tests see it
+        raise NotPublic(url.host)
     stubbed = doubles and doubles.http_client(request)
+    if is_untrusted:
+        return stubbed or untrusted_client()
     return stubbed or client(proxy_for(url.scheme, url.host, port_of(url), os.environ))
 
 
@@ -259,4 +304,5 @@ async def _read_response(
             decompressor.finish()
             await body.finish()
     url = without_userinfo(str(response.url))
-    return ClientResponse(response.status_code, headers, url, redirected, body)
+    is_undelivered = _is_undelivered(response, request)
+    return ClientResponse(response.status_code, headers, url, redirected, body, is_undelivered)

@@ -83,6 +83,8 @@ async def _fetch(
         return returned_error(
             {"error": f"{redacted(request.url)}: {_MESSAGES[failure.cause].format(failure)}"}
         )
+    if response.is_undelivered:
+        return returned_error(response.delivery_failure())
     if response.status >= 400:
         shown = response.url if response.redirected else request.url
         return returned_error({"error": f"{redacted(shown)}: status code {response.status}"})

@@ -1,4 +1,7 @@
-"""The connection pools of the HTTP client: one for each event loop and proxy."""
+"""The connection pools of the HTTP client: one for each event loop and proxy.
+
+Untrusted URLs have a pool of their own, so they never get a connection that was not checked.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,9 @@ if TYPE_CHECKING:
     import httpx
     import trio
 
-_clients: WeakKeyDictionary[trio.lowlevel.TrioToken, dict[str | None, httpx.AsyncClient]] = (
-    WeakKeyDictionary()
-)
+_Pools = dict[tuple[str | None, bool], "httpx.AsyncClient"]
+"""The clients by their proxy, and by whether they are for untrusted URLs."""
+_clients: WeakKeyDictionary[trio.lowlevel.TrioToken, _Pools] = WeakKeyDictionary()
 
 
 async def ready() -> None:
@@ -40,20 +43,37 @@ def _import_libraries() -> None:
 
 def client(proxy: str | None) -> httpx.AsyncClient:
     """Return the running event loop's client for a proxy. It is closed when the loop ends."""
+    return _pooled_client(proxy, is_untrusted=False)
+
+
+def untrusted_client() -> httpx.AsyncClient:
+    """Return the client for untrusted URLs. It uses no proxy, which would resolve names itself."""
+    return _pooled_client(None, is_untrusted=True)
+
+
+def _pooled_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
     import trio
 
     known = _clients.setdefault(trio.lowlevel.current_trio_token(), {})
-    if proxy not in known:
-        known[proxy] = _new_client(proxy)
-        trio.lowlevel.spawn_system_task(_close_on_exit, known[proxy])
-    return known[proxy]
+    key = proxy, is_untrusted
+    if key not in known:
+        known[key] = _new_client(proxy, is_untrusted)
+        trio.lowlevel.spawn_system_task(_close_on_exit, known[key])
+    return known[key]
 
 
-def _new_client(proxy: str | None) -> httpx.AsyncClient:
+def _new_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
     from http.cookiejar import CookieJar, DefaultCookiePolicy
 
     import httpx
 
+    from .public_transport import PublicTransport
+
+    pool_limits = httpx.Limits(
+        max_connections=None,  # see `connection_limits.py`
+        max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
+        keepalive_expiry=limits.HTTP_KEEPALIVE_SECONDS,
+    )
     nobody = DefaultCookiePolicy(allowed_domains=[])  # never share cookies between callers
     return httpx.AsyncClient(
         verify=_ssl_context(),
@@ -61,13 +81,10 @@ def _new_client(proxy: str | None) -> httpx.AsyncClient:
         trust_env=False,  # `http_proxies` reads the variables: httpx fails on networks in NO_PROXY
         cookies=CookieJar(nobody),
         timeout=None,  # `send` times the whole exchange
-        limits=httpx.Limits(
-            max_connections=None,  # see `http_connection_limits`
-            max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
-            keepalive_expiry=limits.HTTP_KEEPALIVE_SECONDS,
-        ),
+        limits=pool_limits,
+        transport=PublicTransport(_ssl_context(), pool_limits) if is_untrusted else None,
         headers={"User-Agent": "somart", "Accept-Encoding": ACCEPTED_ENCODINGS},
-        event_hooks={"request": [_add_caller_header]},
+        event_hooks={"request": [] if is_untrusted else [_add_caller_header]},
     )
 
 

@@ -46,6 +46,7 @@ OPTIONS = (
     "max_bytes",
     "file",
     "as_file",
+    "untrusted",
     *STREAM_OPTIONS,
 )
 _BODIES = {
@@ -72,7 +73,10 @@ async def http_request(*args: Value) -> Value:
             response = await send(request)
     except HTTPFailure as failure:
         why = _MESSAGES.get(failure.cause, "{}").format(failure)
-        return returned_error({"status": 0, "error": f"{redacted(url)}: {why}"})
+        error: dict[str, Value] = {"status": 0, "error": f"{redacted(url)}: {why}"}
+        if failure.cause is Cause.NOT_PUBLIC:
+            error["retry"] = False
+        return returned_error(error)
     body = response.body
     head = {"status": response.status, "headers": response.headers, "url": response.url}
     if isinstance(body, StreamSink):
@@ -82,6 +86,8 @@ async def http_request(*args: Value) -> Value:
     if body.path is not None:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
     content = body_of(bytes(body.data), response.headers.get("content-type", ""))
+    if response.is_undelivered:
+        return {**head, **content, **response.delivery_failure()}
     if response.status < 400:
         note_body(content["body"])
     return {**head, **content}
@@ -135,13 +141,12 @@ def client_request(method: str, url: str, given: Value) -> ClientRequest:
         file=file,
         stream=_stream(given),
         as_file=as_file,
+        is_untrusted=_flag(given, "untrusted"),
     )
 
 
 def _wants_file(given: Mapping[str, Any]) -> bool:
-    as_file = given.get("as_file", False)
-    if type(as_file) is not bool:
-        raise type_error(f"{CALL}: `as_file` is a Bool")
+    as_file = _flag(given, "as_file")
     for other in (*STREAM_OPTIONS, "file"):
         if as_file and given.get(other) is not None:
             raise type_error(f"{CALL}: only one of `as_file` and `{other}` can read the body")
@@ -194,6 +199,13 @@ def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
         items = values if type(values) is list else [values]
         pairs += [(key, text(item)) for item in items if item is not None]
     return pairs
+
+
+def _flag(given: Mapping[str, Any], name: str) -> bool:
+    value = given.get(name, False)
+    if type(value) is not bool:
+        raise type_error(f"{CALL}: `{name}` is a Bool")
+    return value
 
 
 def _number(given: Mapping[str, Any], name: str, usual: int, least: int) -> int:

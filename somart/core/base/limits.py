@@ -126,6 +126,10 @@ HTTP_FILE = 1024 * 1024 * 1024
 HTTP_STREAM = 100 * 1024 * 1024
 """Maximum bytes of a streamed response. An LLM sends some hundred bytes for each token."""
 
+HTTP_ADDRESS_SECONDS = 3
+"""How long a request with an untrusted URL waits for one address of its host, before it tries the
+next. It allows for one lost packet."""
+
 HTTP_REDIRECTS = 5
 
 HTTP_CONNECTIONS = 1_000

@@ -40,6 +40,8 @@ class Attempt:
     * `on_idle`: called with True when it begins to wait in `queued(idle=True)`, and False after.
     * `compute_seconds`: how long a transactional job may compute.
     * `effects`: what it may have changed outside the program.
+    * `endpoint_failed`: its last request had an untrusted URL, and has not succeeded. If the
+      attempt fails now, that says nothing about the health of the service.
     """
 
     def __init__(self, key: str, number: int, seconds: float = math.inf) -> None:
@@ -55,6 +57,7 @@ class Attempt:
         self.on_idle: Callable[[bool], None] = lambda idle: None
         self.compute_seconds = math.inf
         self.effects = ExternalEffects()
+        self.endpoint_failed = False
         self._holds: list[trio.Event] = []
         self._propagated: object = None
 

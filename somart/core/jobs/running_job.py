@@ -158,7 +158,8 @@ class RunningJob:
         else:
             return None
         is_atomic = not (found and found[0].steps)
-        job = job.attempted(is_atomic and self._transaction.effects.is_rejected(why))
+        is_rejected = is_atomic and self._transaction.effects.is_rejected(why)
+        job = job.attempted(is_rejected, self._transaction.endpoint_failed)
         await self._store(self._after_failure(job, why, retry_after))
 
     async def _conversion_problem(self, job: Job) -> str:
@@ -222,7 +223,8 @@ class RunningJob:
         if self._is_interrupted:
             await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
             return job.interrupted()
-        job = job.attempted(why is not None and attempt.effects.is_rejected(why))
+        is_rejected = why is not None and attempt.effects.is_rejected(why)
+        job = job.attempted(is_rejected, attempt.endpoint_failed)
         if attempt.stop_requested:
             job = replace(job, cancelled=CANCELLED_LATE)
         if why is None:
@@ -230,7 +232,8 @@ class RunningJob:
             why = CANCELLED_ERROR if attempt.stop_requested else late
             if not attempt.stop_requested:
                 self._error = self._error_for(late)
-                self._app.call_metrics.count(cause, self._error)
+                with attempt.running():  # which knows what it was waiting for
+                    self._app.call_metrics.count(cause, self._error)
         return self._after_failure(job, why, attempt.retry_after)
 
     async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
@@ -276,7 +279,7 @@ class RunningJob:
         _report(self._app, self.outbox, job, after)
         error, self._error = self._error or self._error_for(why), None
         is_last = after.is_dead or after.stage != job.stage
-        is_expected = after.cancelled or is_rejection(error)
+        is_expected = after.cancelled or after.endpoint_failed or is_rejection(error)
         if after.is_dead or (not is_expected and (is_last or not job.error)):
             self._tell_trackers(job, after, error)
         # A run logs the failure of its step itself.

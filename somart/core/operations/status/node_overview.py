@@ -316,10 +316,11 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
             newest, message = rows[-1][0], rows[-1][1]["error"]
             if newest not in dict(stranded):  # whose message only says what this version lacks
                 message = shown_error(table, message)
-            keeps_failing = any(row["tried"] >= limits.LOOP_FAILURES for _, row in rows)
+            own_failures = (row for _, row in rows if not row.get("endpoint_failed"))
+            is_urgent = any(stopped or row["tried"] >= limits.LOOP_FAILURES for row in own_failures)
             yield {
                 "kind": "call",
-                "level": BAD if stopped or keeps_failing else WARN,
+                "level": BAD if is_urgent else WARN,
                 "cell": cell,
                 "handler": handler,
                 "stored_by": owner.soma_path,

@@ -67,7 +67,7 @@ UNNUMBERED = -1
 _FORMAT = 1
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected", "sequence"}
+    | {"rejected", "sequence", "endpoint_failed"}
 )
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -112,6 +112,7 @@ class Job:
       so the outcome of its attempts is unknown.
     * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or an attempt has
       failed. Version 0.4 drops it.
+    * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
     """
 
     cell: str
@@ -140,6 +141,7 @@ class Job:
     audience: Sequence[Value] = ()
     rejected: bool = False
     sequence: int = 0
+    endpoint_failed: bool = False
 
     @property
     def owner(self) -> JobAudience | None:
@@ -222,10 +224,11 @@ class Job:
         job = replace(self, stage=ANSWER, attempts=self.tried + 1, told=storable(result))
         return replace(job, tried=0, crashes=0, error="")
 
-    def attempted(self, is_rejected: bool) -> Job:
+    def attempted(self, is_rejected: bool, endpoint_failed: bool = False) -> Job:
         """Return the job with what is known about the effect of an attempt that has just failed."""
         is_first = not (self.tried or self.error)
-        return replace(self, rejected=is_rejected and (is_first or self.rejected))
+        rejected = is_rejected and (is_first or self.rejected)
+        return replace(self, rejected=rejected, endpoint_failed=endpoint_failed)
 
     def interrupted(self) -> Job:
         """Return the job after an attempt that does not count, and whose outcome is lost."""
@@ -295,7 +298,8 @@ class Job:
 
     def stuck(self, error: str) -> Job:
         """Return the job moved to the dead-letter queue because its outcome cannot be stored."""
-        return replace(self, told=None, error=error[: limits.STORED_ERROR], stopped=True)
+        job = replace(self, told=None, endpoint_failed=False)
+        return replace(job, error=error[: limits.STORED_ERROR], stopped=True)
 
     def row(self) -> dict[str, Value]:
         """Return the job as a stored row."""

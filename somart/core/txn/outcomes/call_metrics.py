@@ -19,6 +19,7 @@ from ...base import limits
 from ...base.log_escaping import printable
 from ...base.url_credentials import without_url_paths
 from ...context.call_context import LATER, CallContext
+from ...context.job_context import ATTEMPT
 from ...errors import (
     DEPOSED,
     FINAL,
@@ -255,6 +256,9 @@ class CallMetrics:
 
     def _record_failure(self, cause: CallContext, tally: HandlerMetrics, error: SomaError) -> None:
         name, rejection = HandlerName(cause.cell, cause.handler), is_rejection(error)
+        if (attempt := ATTEMPT.get()) is not None and attempt.endpoint_failed:
+            rejection = True
+            tally.ill = False
         if rejection:
             tally.refused += 1
         else:

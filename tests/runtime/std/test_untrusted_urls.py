@@ -1,0 +1,155 @@
+"""The option `untrusted` of `http_request`, and redirects that would drop a request's body."""
+
+from __future__ import annotations
+
+import ssl
+import subprocess
+from ipaddress import ip_address
+
+import pytest
+
+from somart import SomaError, std
+from somart.core.txn.outbox.job_failures import error_of
+from somart.http_client import pool
+from somart.http_client.public_addresses import is_public, may_be_public
+from tests.runtime.std.fake_internet import PUBLIC, FakeInternet
+from tests.runtime.std.http_provider import attempt_of, no_proxy
+
+__all__ = ["no_proxy"]  # fixtures
+
+INTERNAL_V4 = """0.0.0.0 0.1.2.3 10.255.255.255 100.64.0.0 100.127.255.255 127.0.0.1 127.9.9.9
+    168.63.129.16 169.254.169.254 172.16.0.0 172.31.255.255 192.0.0.192 192.0.2.1 192.88.99.1
+    192.168.1.1 198.19.0.1 198.51.100.1 203.0.113.1 224.0.0.1 240.0.0.1 255.255.255.255"""
+PUBLIC_V4 = "1.1.1.1 11.0.0.0 100.63.255.255 100.128.0.0 172.15.255.255 172.32.0.0 223.255.255.255"
+INTERNAL_V6 = """:: ::1 ::127.0.0.1 ::ffff:0:10.0.0.1 64:ff9b:1::1 100::1 2001::1 2001:db8::1
+    2002:7f00:1:: 3fff::1 fc00::1 fd00:ec2::254 fe80::1 fec0::1 ff02::1 2606:4700::1%eth0"""
+
+
+@pytest.fixture
+def internet():
+    return FakeInternet()
+
+
+async def post(url, **options):
+    return await std.http_request("POST", url, {"body": "event", "untrusted": True, **options})
+
+
+@pytest.mark.parametrize("prefix", ["", "::ffff:", "64:ff9b::"])
+def test_ipv4_addresses_are_classified_inside_ipv6_too(prefix):
+    addresses = f"{INTERNAL_V4} {PUBLIC_V4}".split()
+    assert [text for text in addresses if is_public(ip_address(prefix + text))] == PUBLIC_V4.split()
+
+
+def test_only_global_ipv6_addresses_are_public():
+    public = ["2001:4860::8888", "2606:4700::1"]
+    assert [text for text in INTERNAL_V6.split() + public if is_public(ip_address(text))] == public
+
+
+def test_other_spellings_of_loopback_need_no_lookup():
+    loopback = ["127.1", "2130706433", "0x7f000001", "0177.0.0.1", "::1", "a.LOCALHOST."]
+    others = ["localhost.example", "127.0.0.1.example", PUBLIC]
+    assert list(filter(may_be_public, loopback + others)) == others
+
+
+@pytest.mark.parametrize("addresses", [["10.0.0.1"], [PUBLIC, "::1"], ["::ffff:127.0.0.1"]])
+def test_a_name_with_an_internal_address_is_rejected(internet, addresses):
+    internet.records["a.test"] = [addresses]
+    error = "http://a.test/200: a.test is not a public address"
+    assert internet.run(post, "http://a.test/200") == {"status": 0, "error": error, "retry": False}
+    assert internet.connections == []
+
+
+def test_the_connection_goes_to_the_checked_address_and_past_any_proxy(internet, monkeypatch):
+    monkeypatch.setenv("no_proxy", "")
+    monkeypatch.setenv("http_proxy", "http://proxy.test")
+    internet.records["a.test"] = [[PUBLIC], ["127.0.0.1"]]
+    assert internet.run(post, "http://a.test/200")["status"] == 200
+    assert (internet.connections, internet.requests) == ([PUBLIC], ["POST a.test event"])
+
+
+@pytest.mark.parametrize("host", ["inside.test", "127.0.0.1", "[::1]", "a.test:81"])
+def test_a_redirect_is_checked_too(internet, host):
+    internet.records = {"inside.test": [["10.0.0.1"]], "a.test": [[PUBLIC], ["10.0.0.1"]]}
+    reply = internet.run(post, f"http://a.test/307?http://{host}/200")
+    assert reply["error"].endswith("is not a public address")
+    assert internet.connections == [PUBLIC]
+
+
+def test_the_connection_of_a_trusted_request_is_not_reused(internet):
+    async def statuses():
+        url = "http://inside.test/200"
+        return [(await post(url, untrusted=flag))["status"] for flag in (False, True, False)]
+
+    internet.records["inside.test"] = [["10.0.0.1"]]
+    assert internet.run(statuses) == [200, 0, 200]
+    assert internet.connections == ["inside.test"]
+
+
+def test_the_next_address_is_tried_and_a_failed_lookup_can_be_retried(internet):
+    internet.records = {"a.test": [["2606:4700::1", PUBLIC]], "gone.test": [[]]}
+    internet.unreachable = {"2606:4700::1"}
+    assert internet.run(post, "http://a.test/200")["status"] == 200
+    error = "http://gone.test/: cannot connect: Name or service not known"
+    assert internet.run(post, "http://gone.test/") == {"status": 0, "error": error}
+
+
+@pytest.mark.slow
+def test_the_certificate_must_have_the_name_in_the_url(internet, tmp_path, monkeypatch):
+    command = f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2
+        -subj /CN=a.test -addext subjectAltName=DNS:a.test,IP:{PUBLIC} -keyout key -out cert"""
+    subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    internet.tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    internet.tls.load_cert_chain(tmp_path / "cert", tmp_path / "key")
+    trusted = ssl.create_default_context(cafile=tmp_path / "cert")
+    monkeypatch.setattr(pool, "_ssl_context", lambda: trusted)
+
+    async def replies():
+        return await post("https://a.test/200"), await post("https://b.test/200")
+
+    named, other = internet.run(replies)
+    assert named["status"] == 200
+    assert "not valid for 'b.test'" in other["error"]
+
+
+@pytest.mark.parametrize("value", ["true", None])
+def test_the_option_must_be_a_bool(internet, value):
+    async def main():
+        with pytest.raises(SomaError, match="`untrusted` is a Bool"):
+            await post("http://a.test/200", untrusted=value)
+
+    internet.run(main)
+
+
+@pytest.mark.parametrize(
+    ("method", "status", "options", "next_request"),
+    [
+        ("POST", 301, {}, None),
+        ("POST", 302, {}, None),
+        ("DELETE", 302, {}, None),
+        ("POST", 303, {"untrusted": True}, None),
+        ("POST", 301, {"redirects": 0}, None),
+        ("POST", 308, {"redirects": 0}, None),
+        ("POST", 303, {}, "GET a.test"),
+        ("PUT", 301, {}, "PUT a.test event"),
+        ("POST", 308, {"untrusted": True}, "POST a.test event"),
+        ("GET", 302, {"untrusted": True, "body": ""}, "GET a.test"),
+    ],
+)
+def test_a_job_fails_if_a_redirect_would_drop_its_body(
+    internet, method, status, options, next_request
+):
+    async def job():
+        with attempt_of():
+            url = f"http://a.test/{status}?/200"
+            return await std.http_request(method, url, {"body": "event", **options})
+
+    failure = error_of(internet.run(job), strict=True)
+    if next_request is None:
+        assert (failure["status"], failure["retry"], internet.requests[1:]) == (status, False, [])
+    else:
+        assert (failure, internet.requests[1:]) == (None, [next_request])
+
+
+def test_outside_a_job_only_a_moved_url_fails(internet):
+    assert "not delivered" in internet.run(std.http_post, "http://a.test/301?/200", 1)["error"]
+    assert internet.run(std.http_post, "http://a.test/302?/200", 1) == ""
