@@ -68,6 +68,10 @@ _CACHE = Must(
     f"a size of 1 MiB or more, like {EXAMPLE}", lambda s: (bytes_of(s) or 0) >= CACHE_LEAST
 )
 _SCHEME = Must('one word, such as "Token"', lambda s: re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", s))
+_COOKIE_NAME = Must(
+    'a letter followed by letters, digits, "_", "-" or "."',
+    lambda name: re.fullmatch(r"[A-Za-z][A-Za-z0-9_.-]{0,99}", name),
+)
 _PREFIX = Must('a string that ends with "/"', lambda s: not s or s.endswith("/"))
 _REQUIREMENTS = Must(
     'a list of requirements like "pillow>=10"', lambda texts: all(map(REQUIREMENT.match, texts))
@@ -178,6 +182,7 @@ class AuthSection(Frozen):
     keys: Secret = None
     session_hours: Positive = None
     session_max_hours: Positive = None
+    session_cookie: Annotated[str | None, _COOKIE_NAME] = None
 
 
 class JwtSection(Frozen):

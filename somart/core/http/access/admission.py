@@ -19,7 +19,7 @@ from ...validation.claims import claims_codec
 from ...validation.handler_signature import ValidationError
 from ...validation.request_type import with_request
 from ...values import Value, text
-from ..auth.credential_sources import authenticating_handlers
+from ..auth.credential_sources import authenticating_handlers, session_cookie_name
 from ..auth.credentials import Credentials
 from ..messages.cors import CorsPolicy
 from ..messages.message import Request, RequestRejected
@@ -91,6 +91,7 @@ class Admission:
         handlers = authenticating_handlers(app.spec.exposure)
         self.gate = Authenticator(
             app.spec.name,
+            session_cookie_name(app.spec),
             credentials,
             origins,
             proxies,

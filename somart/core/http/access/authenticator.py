@@ -29,7 +29,7 @@ from ...validation.mismatch import TypeMismatch
 from ...validation.request_type import HTTP
 from ...values import Value
 from ...values.json_codec import parse_json
-from ..auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler, session_cookie_name
+from ..auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler
 from ..auth.credentials import Credentials
 from ..messages.cors import CorsPolicy
 from ..messages.message import Caller as Caller
@@ -62,6 +62,7 @@ class Authenticator:
     def __init__(
         self,
         program: str,
+        cookie_name: str,
         credentials: Credentials,
         origins: CorsPolicy,
         proxies: TrustedProxies,
@@ -80,7 +81,7 @@ class Authenticator:
         self._claims = claims
         self._has_typed_claims = type(claims) is not Type
         self._program = re.sub(r"[^A-Za-z0-9_-]", "_", program)
-        self._cookie_name = session_cookie_name(program)
+        self._cookie_name = cookie_name
         self._credentials = credentials
         self._origins = origins
         self._proxies = proxies
@@ -299,8 +300,8 @@ class Authenticator:
     def cookie_name(self, request: Request, sender: str) -> str:
         """Return the name of the session cookie.
 
-        Cookies are shared by all ports of a host, so the name includes the program's. Over HTTPS
-        the `__Host-` prefix keeps other hosts of the domain from setting it.
+        Cookies are shared by all ports of a host, so the default includes the program's name. Over
+        HTTPS the `__Host-` prefix keeps other hosts of the domain from setting it.
         """
         return ("__Host-" if self._proxies.secure(request, sender) else "") + self._cookie_name
 

@@ -259,7 +259,7 @@ def _schemes(spec: ProgramSpec, token_url: str | None) -> Json:
 def _session_scheme(spec: ProgramSpec) -> Json:
     if not starts_sessions(spec):
         return {}
-    name = session_cookie_name(spec.name)
+    name = session_cookie_name(spec)
     about = f"Set by a login. Over HTTPS, its name is `__Host-{name}`"
     return {"session": {"type": "apiKey", "in": "cookie", "name": name, "description": about}}
 

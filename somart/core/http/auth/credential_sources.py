@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...model.program_spec import Exposure
+from ...txn.program import ProgramSpec
 
 SCHEME, HEADER, COOKIE, REQUEST = "scheme", "header", "cookie", "request"
 
@@ -80,9 +81,10 @@ def authenticating_handlers(exposure: Exposure) -> list[AuthenticatingHandler]:
     return [AuthenticatingHandler(*fields) for fields in exposure.authenticators]
 
 
-def session_cookie_name(program: str) -> str:
+def session_cookie_name(spec: ProgramSpec) -> str:
     """Return the name of a program's session cookie, without the prefix that HTTPS adds."""
-    return f"{re.sub(r'[^A-Za-z0-9_-]', '_', program)}_session"
+    default = f"{re.sub(r'[^A-Za-z0-9_-]', '_', spec.name)}_session"
+    return str(spec.manifest.auth.get("session_cookie", default))
 
 
 def handler_schemes(exposure: Exposure) -> dict[str, dict[str, str]]:
