@@ -7,7 +7,7 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from ..frontend.catalogue.builtins import BUILTINS, NATIVE, ROUND_PLACES, Builtin
+from ..frontend.catalogue.builtins import BUILTINS, FURTHER_FORMS, NATIVE, ROUND_PLACES, Builtin
 
 _EXAMPLE = "> "
 
@@ -28,6 +28,8 @@ class BuiltinDoc(NamedTuple):
         declared = (BUILTINS.get(self.name) or NATIVE[self.name]).signatures
         if self.name == ROUND_PLACES.name:
             declared += ROUND_PLACES.signatures
+        elif self.name in FURTHER_FORMS:
+            declared += FURTHER_FORMS[self.name].signatures
         return [str(signature) for signature in declared if not signature.label]
 
     @property

@@ -28,7 +28,10 @@ from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
 from .shapes import shape_of
 from .syntax import ANY, LIST, MAP, item_of, list_of, optional, plain
 
-_KEEP_ITEM_TYPE = ("filter", "sort", "sort_by", "reverse", "distinct", "take", "drop", "slice")
+_KEEP_ITEM_TYPE = (
+    *("filter", "sort", "sort_by", "reverse", "shuffle"),
+    *("distinct", "take", "drop", "slice"),
+)
 """The builtins whose result is stored like their argument. Released runs depend on this list."""
 
 

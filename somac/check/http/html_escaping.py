@@ -24,7 +24,7 @@ page that the program generated. `MIXED`: client input, or stored data embedded 
 _NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
 _STATES = frozenset({"get_status", "valid_transitions"})  # these return state names from the source
 _HARMLESS = frozenset({"escape_html", "markup", "html", "to_int", "to_float"}) | _STATES
-_JOINING = frozenset({"concat", "join", "render", "render_each", "replace"})
+_JOINING = frozenset({"concat", "join", "render", "render_each", "replace", "pad_start", "pad_end"})
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:

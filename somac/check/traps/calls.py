@@ -27,7 +27,7 @@ def _is_negative(at: int) -> Callable[[BuiltinUse], bool]:
 _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
     (
         "min max",
-        lambda use: len(use.args) == 1,
+        lambda use: len(use.args) == 1 and not use.context.program.has.further_arguments,
         "returns a single argument unchanged",
         "for a List, write `sort(xs) |> first()` or `last()`",
     ),

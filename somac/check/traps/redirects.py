@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from somart.core.values.response_marker import REDIRECT_STATUSES
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, supplied_names
 from ...frontend.diagnostics import Diagnostic
@@ -15,10 +17,10 @@ from .findings import BuiltinUse, builtin_uses, trap
 
 _FIXES_HOST = re.compile(r"/[^/\\]|[?#]|[^/:]+/|(?:[a-z]+:)?//[^/]+[/?#]", re.IGNORECASE)
 """Matches a beginning after which nothing can change the host."""
-_REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _TEXT_TYPES = ("String", "Any", "Map", "List", "Request")
 _KEEP_HOST = frozenset(
     {"trim", "lowercase", "to_string", "url_decode", "concat", "replace", "slice", "nth", "get"}
+    | {"pad_start", "pad_end"}
 )
 """The builtins whose result may begin like their first argument."""
 
@@ -41,8 +43,9 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
 def _unchecked_addresses(use: BuiltinUse) -> list[n.Expr]:
     """Return the address of `redirect(address)` or of `response(302, …, "Location", address)`."""
     if use.name == "redirect":
-        return list(use.args) if len(use.args) == 1 else []
-    if use.name != "response" or use.integer(0) not in _REDIRECT_STATUSES:
+        is_status = len(use.args) == 2 and any(x.kind == "Int" for x in use.type(1).options)
+        return [use.args[0]] if len(use.args) == 1 or is_status else []
+    if use.name != "response" or use.integer(0) not in REDIRECT_STATUSES:
         return []
     names = range(2, len(use.args) - 1, 2)
     return [use.args[at + 1] for at in names if (use.string(at) or "").lower() == "location"]

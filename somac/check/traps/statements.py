@@ -149,6 +149,8 @@ def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
         is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
         if call.name in _VALIDATING or not (is_builtin or isinstance(target, VariantCall)):
             return False
+    if isinstance(value, n.Call) and value.name == "shuffle":  # it works in place in Python
+        return True
     operations = filter(None, (context.effects.at(body, node) for node in nodes))
     # A read counts as an effect, since it refreshes an entry under `evict(lru)`.
     return all(one.effects in Effect.CLOCK | Effect.READ_STATE for one in operations)

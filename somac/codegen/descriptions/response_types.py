@@ -145,11 +145,20 @@ class ResponseAnalysis:
             elif node.name in _MAKERS and resolution.builtin(body, node):
                 yield from self._built_by(body, node)
 
+    def _is_redirect_with_status(self, call: n.Call) -> bool:
+        program = self._routines.program
+        if call.name != "redirect" or len(call.args) < 2 or not program.has.client_responses:
+            return False
+        return infer(program).of(call.args[-1]).kind == "Int"
+
     def _built_by(self, body: Body, call: n.Call) -> Iterator[tuple[str, Bodies]]:
         """Yield the responses of a builtin: two for `response(if new { 201 } else { 200 }, …)`."""
         make = _MAKERS[call.name]
         responses = [make(call.args)]
-        if responses[0].startswith(ANY_STATUS):
+        if self._is_redirect_with_status(call):
+            statuses = alternatives(self._routines.program, body, call.args[-1])
+            responses = [_response([status]) for status in statuses]
+        elif responses[0].startswith(ANY_STATUS):
             statuses = alternatives(self._routines.program, body, call.args[0])
             responses = [make([status, *call.args[1:]]) for status in statuses]
         for response in responses:

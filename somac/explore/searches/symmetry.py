@@ -39,9 +39,9 @@ _POSITIONAL = frozenset(
         "index_of",
     }
 )
-_RANK = frozenset({"min", "max", "min_by", "max_by", "random"})
+_RANK = frozenset({"min", "max", "min_by", "max_by", "random", "shuffle"})
 _LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
-_WORDS = frozenset({"text_search", "collation_key"})
+_WORDS = frozenset({"text_search", "collation_key", "pad_start", "pad_end", "media_type"})
 _ORDERING = _ORDER | _POSITIONAL | _RANK | _LETTERS | _WORDS | {"sha256", "sha512", "uuid"}
 """Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")

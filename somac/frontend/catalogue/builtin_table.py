@@ -149,6 +149,10 @@ uppercase(text: String) -> String
     -     EIC
 trim(text: String) -> String
     -     EIC
+pad_start(text: String | Int, width: Int, fill: String = " ") -> String
+    -     -IC late
+pad_end(text: String | Int, width: Int, fill: String = " ") -> String
+    -     -IC late
 index_of(where: List | Map | String | Bytes, what: Any) -> Int
     -     EIC min_args=0
 substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
@@ -234,7 +238,7 @@ also map(key: Any…, value: Any…)
     each  --C native returns=Any
 with(entries: Map, key: as String…, value: Any…) -> Map
     -     --C min_args=0
-without(entries: Map, key: as String…) -> Map
+without(entries: Map, key: as String | List…) -> Map
     -     --C min_args=0
 merge(a: Map | (), b: Map | ()) -> Map
     -     --C min_args=0 returns=Any
@@ -353,7 +357,7 @@ html(page: as String) -> Response
 html(status: maybe Int | PlainString, page: as String) -> Response
 also html()
     -     --C
-redirect(address: String = "/", fallback: as String?) -> Response
+redirect(address: String = "/", fallback_or_status: as String | Int?, status: Int = 302) -> Response
     -     --C
 sse(event: as String…) -> Response
     -     --C
@@ -367,6 +371,8 @@ send_file(file: maybe File) -> Response
     -     --- ENVIRONMENT late
 file_info(file: maybe File | ()) -> Map?
     -     --C late returns=Any
+media_type(name: String) -> String
+    -     --C late
 join_files(parts: List<Map>) -> Map
     -     --- WORKER async late
 
@@ -398,6 +404,8 @@ random(end: Int) -> Int
 random(start: Int, end: Int) -> Int
 older random(start: Number?, end: Number?)
     -     --- RANDOM native returns=Int|Float
+shuffle(items: List) -> List
+    -     --- RANDOM late
 uuid() -> UUID
     -     --- RANDOM late
 
@@ -502,6 +510,18 @@ reduce(items: List, start: Any, step: maybe Lambda) -> Any
 ROUND_PLACES_ROW = """
 round(number: Number, places: Int) -> Number
     -     -IC returns=Int|Float|Decimal
+"""
+
+FURTHER_FORM_ROWS = """
+[numbers]
+min(items: List) -> Any
+    one   --C
+max(items: List) -> Any
+    one   --C
+
+[strings]
+split(text: String, separator: String, limit: Int) -> List
+    -     --C
 """
 
 REDIRECT_WITHOUT_FALLBACK_ROW = """

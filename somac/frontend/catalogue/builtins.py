@@ -12,11 +12,13 @@ from collections.abc import Iterable
 from enum import Enum, Flag
 from typing import Any
 
+from somart.core.base.editions import Behaviours
 from somart.core.values.scalars import FORMATS
 
 from ..base.lazy_dataclass import Frozen
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
+    FURTHER_FORM_ROWS,
     NATIVE_ROWS,
     REDIRECT_WITHOUT_FALLBACK_ROW,
     ROUND_PLACES_ROW,
@@ -263,6 +265,10 @@ ROUND_PLACES = parse_row(ROUND_PLACES_ROW, "numbers")
 REDIRECT_WITHOUT_FALLBACK = parse_row(REDIRECT_WITHOUT_FALLBACK_ROW, "responses")
 """`redirect(address, 301)` before edition 2028, which ignores its second argument."""
 
+FURTHER_FORMS = {builtin.name: builtin for builtin in _parse_table(FURTHER_FORM_ROWS)}
+"""`max(items)` and the like. Before edition 2028, these calls fail or ignore an argument."""
+_FURTHER_FUNCTIONS = {"min": "min_item", "max": "max_item", "split": "split_limited"}
+
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""
 
@@ -303,6 +309,16 @@ NATIVE_SHARED = frozenset(name for name, builtin in BUILTINS.items() if builtin.
 HIGHER_ORDER: frozenset[str] = frozenset(
     {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}
 )
+
+
+def edition_form(name: str, count: int, has: Behaviours) -> Builtin | None:
+    """Return the form of a builtin that an edition gives to a call with `count` arguments."""
+    if name == "round" and count > 1 and has.decimals:
+        return ROUND_PLACES
+    if name == "redirect" and count > 1 and not has.client_responses:
+        return REDIRECT_WITHOUT_FALLBACK
+    form = FURTHER_FORMS.get(name)
+    return form if form and count == form.min_args and has.further_arguments else None
 
 
 def items_of(name: str, count: int) -> Items:
@@ -364,4 +380,6 @@ def std_name(builtin: Builtin) -> str:
         return "round_places"
     if builtin is REDIRECT_WITHOUT_FALLBACK:
         return "redirect_without_fallback"
+    if builtin is FURTHER_FORMS.get(builtin.name):
+        return _FURTHER_FUNCTIONS[builtin.name]
     return "with_" if builtin.name == "with" else builtin.name

@@ -24,7 +24,7 @@ from somart.core.values.scalars import FORMATS
 from .. import nodes as n
 from ..ast_walk import children, rewrite, walk
 from ..base import limits
-from ..catalogue.builtins import BUILTINS, ROUND_PLACES, Builtin, std_name
+from ..catalogue.builtins import BUILTINS, Builtin, edition_form, std_name
 from ..constant_types import ConstantTypes, NotConstant
 from ..program import Program
 from ..syntax.shorthands import spread_binding
@@ -227,8 +227,7 @@ class _Evaluator:
             raise NotConstant(f"`{name}` runs only in a handler")
         if len(call.args) < max(builtin.min_args, 2 if name == "range" else 0):
             raise NotConstant(f"`{name}` has too few arguments")
-        has_places = name == "round" and call.args[1:] and self._program.has.decimals
-        return ROUND_PLACES if has_places else builtin
+        return edition_form(name, len(call.args), self._program.has) or builtin
 
     def _variant(self, node: n.Name | n.Call | n.Record) -> Value:
         info = self._program.variants[node.name]

@@ -27,6 +27,14 @@ def is_plain(text: n.Str) -> bool:
     return not any(isinstance(part, n.Hole) for part in text.parts)
 
 
+def listed_keys(args: Iterable[n.Expr]) -> list[n.Expr]:
+    """Return the keys that `without` gets, with the items in place of each List literal."""
+    keys: list[n.Expr] = []
+    for argument in args:
+        keys += argument.items if isinstance(argument, n.ListLit) else [argument]
+    return keys
+
+
 def options(args: tuple[n.Node, ...]) -> dict[str, n.Node]:
     """Return the entries with literal keys of a final `map("key", value, …)` argument."""
     last = args[-1] if args else None

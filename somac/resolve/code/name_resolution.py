@@ -19,11 +19,10 @@ from ...frontend.catalogue.builtins import (
     IN_TESTS,
     NATIVE,
     NATIVE_SHARED,
-    REDIRECT_WITHOUT_FALLBACK,
-    ROUND_PLACES,
     RUN_OPERATIONS,
     SETTING,
     Builtin,
+    edition_form,
 )
 from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import Program, VariantInfo, per_program, sections, slots_of
@@ -256,10 +255,8 @@ class Resolution:
         The name is left to handlers if there are too few arguments, or if the builtin needs a
         lambda and gets none. Unsupported, late and rare builtins leave their names to handlers.
         """
-        if name == "round" and len(args) > 1 and self.program.has.decimals:
-            return ROUND_PLACES
-        if name == "redirect" and len(args) > 1 and not self.program.has.client_responses:
-            return REDIRECT_WITHOUT_FALLBACK
+        if form := edition_form(name, len(args), self.program.has):
+            return form
         if name == SETTING.name:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
             is_plain = ref and ref.name in _TYPES - {"Bytes"} and not ref.optional

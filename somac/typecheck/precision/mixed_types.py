@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ...frontend import nodes as n
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import listed_keys, literal_string
 from .. import model as t
 from ..context import BodyContext
 from ..model import Type
@@ -77,7 +77,8 @@ def _builtin_result(context: BodyContext, call: n.Call, given: list[Type]) -> Ty
         return t.shape(_fields(context, *given))
     fields, names = _fields(context, given[0]), list(map(literal_string, call.args))
     if call.name == "without":
-        return t.shape({name: kind for name, kind in fields.items() if name not in names})
+        removed = list(map(literal_string, listed_keys(call.args[1:])))
+        return t.shape({name: kind for name, kind in fields.items() if name not in removed})
     start = 1 if call.name == "with" else 0
     entries = zip(names[start::2], given[start + 1 :: 2], strict=False)
     return t.shape(fields | {name: kind for name, kind in entries if name is not None})

@@ -24,7 +24,7 @@ from ...frontend.catalogue.builtins import (
 from ...frontend.expansion.wire_notes import FILE
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.annotations.wire_options import is_file
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import calls, listed_keys, literal_string
 from .. import model as t
 from ..context import BodyContext
 from ..conversions import Action, action_for, is_widened
@@ -302,11 +302,12 @@ def _drop_stale_mark(call: Call, found: Type) -> None:
 
 
 def _without(call: Call) -> Type:
-    base, names = call.type(0), [literal_string(key) for key in call.args[1:]]
+    keys = listed_keys(call.args[1:])
+    base, names = call.type(0), [literal_string(key) for key in keys]
     known = call.context.declarations.fields(base)
     if known is None or None in names:
         return base if base.kind == "Map" else t.MAP
-    for name, key in zip(names, call.args[1:], strict=True):
+    for name, key in zip(names, keys, strict=True):
         call.context.field(base, name or "", key)
     stable = {name: field for name, field in known.items() if name not in names}
     return t.shape(stable, call.node.site, base.name)
@@ -631,7 +632,19 @@ def _converted(call: Call) -> Type:
     return result.optional(Absence.CHECKED if checked else Absence.UNCHECKED)
 
 
+def _extreme_item(call: Call) -> Type:
+    """Type `min(items)` and `max(items)`, which skip the items that are `()`."""
+    item = call.item
+    if not (item.dynamic or item.is_time or item.kind in t.NUMBERS):
+        message = f"`{call.name}` takes a List of numbers or times, got {call.items}"
+        fix = f"use `{call.name}_by` for records, or `sort` with `first` or `last`"
+        return call.context.reject(call.args[0], message, fix)
+    return _end_item(call)
+
+
 def _widest(call: Call) -> Type:
+    if call.name in ("min", "max") and len(call.args) == 1 and call.context.has.further_arguments:
+        return _extreme_item(call)
     if call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time:
         wanted = call.context.declarations.type(n.TypeRef(call.type(0).format))
         call.context.expect(call.args[1], wanted, f"argument 2 of `{call.name}`")
@@ -728,6 +741,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     TEXT_SEARCH: _text_search,
     "group_by": _group_by,
     "random": lambda call: t.INT if call.args else t.FLOAT,
+    "shuffle": lambda call: call.items._replace(filled=call.type(0).filled),
     "sum": _sum,
     "response": _response,
     "new_form": lambda call: forms.new_form(call.context, call.args),

@@ -19,7 +19,7 @@ from ...resolve.code.effects import effects_of
 from ..model import Type, has_untyped_part, inner_types
 from ..program_types import infer
 
-_REARRANGING = ("flatten", "group_by", "enumerate", "values", "entries")
+_REARRANGING = ("flatten", "group_by", "enumerate", "values", "entries", "shuffle")
 _COMBINING = ("map", "list", "merge", "push", "append", "zip", "with", "without", "response")
 
 

@@ -70,6 +70,8 @@ class Behaviours:
     """A caught failure that `?` passes out of a call fails that call."""
     rare_builtin_names: Since2028
     """A handler may have the name of a rarely used builtin, such as `load`."""
+    further_arguments: Since2028
+    """`min` and `max` take a List, and `split` a limit."""
     bool_conditions: Since2028
     """A condition must be a Bool."""
     total_matches: Since2028

@@ -446,6 +446,9 @@ invisible until they are deleted.
 DECIMAL_DIGITS = 1_000
 """The most digits of a Decimal before its point, and after it."""
 
+PADDED_CHARS = 1_000_000
+"""The largest width of `pad_start` and `pad_end`, since a client may choose it."""
+
 REGEX_PATTERN_CHARS = 10_000
 REGEX_CACHED = 64
 """The longest regular expression, and how many compiled ones are cached."""

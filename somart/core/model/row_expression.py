@@ -29,7 +29,7 @@ _BUILTINS = """
     regex_count regex_match format_number normalize push nth reverse sort flatten distinct top
     bottom take drop slice first last format_date format_time date datetime date_parts add_days
     add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
-    url_encode url_decode collation_key"""
+    url_encode url_decode collation_key pad_start pad_end"""
 BUILTINS = frozenset(_BUILTINS.split())
 """The pure builtins that compute scalars and Lists of them."""
 

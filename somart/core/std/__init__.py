@@ -113,13 +113,25 @@ from .numbers.bits import (
     sqrt_int,
 )
 from .numbers.numeric import abs_ as abs
-from .numbers.numeric import ceil, clamp, exp, floor, idiv, log, log10, round_places, sqrt
+from .numbers.numeric import (
+    ceil,
+    clamp,
+    exp,
+    floor,
+    idiv,
+    log,
+    log10,
+    max_item,
+    min_item,
+    round_places,
+    sqrt,
+)
 from .numbers.numeric import max_ as max
 from .numbers.numeric import min_ as min
 from .numbers.numeric import pow_ as pow
 from .numbers.numeric import round_ as round
 from .numbers.numeric import sum_ as sum
-from .numbers.randomness import random, uuid
+from .numbers.randomness import random, shuffle, uuid
 from .part_builtins import http_get, http_post, http_request
 from .queries import (
     Comparison,
@@ -142,6 +154,7 @@ from .streamed_files import (
     file_slice,
     file_slice_async,
     join_files,
+    media_type,
     send_file,
 )
 from .templates import load_template, render, render_each
@@ -174,8 +187,11 @@ from .texts.strings import (
     escape_html,
     index_of,
     lowercase,
+    pad_end,
+    pad_start,
     replace,
     split,
+    split_limited,
     starts_with,
     str_at,
     str_eq,

@@ -11,6 +11,7 @@ from ..executor.file_transfer import joined_content
 from ..txn.slots.file_store import current_files, loaded, loaded_async
 from ..txn.transaction import CURRENT, waiting
 from ..values.file_references import FileSource, content_of, is_file_value, reference_of, size_of
+from ..values.media_types import UNKNOWN_TYPE, content_type_of, essence
 from ..values.response_marker import STATUS
 from ..values.value_types import Lambda, Value
 from .containers.lists import slice_
@@ -46,7 +47,14 @@ def send_file(file: Value, *_: Value) -> dict[str, Value]:
 def safe_media_type(file: Value) -> str:
     """Return the type of a File if it is fit for a header, since a client may have chosen it."""
     declared: str = file["content_type"]
-    return declared if _MEDIA_TYPE.fullmatch(declared) else "application/octet-stream"
+    return declared if _MEDIA_TYPE.fullmatch(declared) else UNKNOWN_TYPE
+
+
+def media_type(name: Value, *_: Value) -> str:
+    """Return the media type that the extension of a file name stands for."""
+    if type(name) is not str:
+        raise type_error("media_type(name) takes a String")
+    return essence(content_type_of(name)) if "." in name else UNKNOWN_TYPE
 
 
 def file_info(file: Value, *_: Value) -> Value:

@@ -1,8 +1,47 @@
-"""Decides what a `Content-Type` means."""
+"""Decides what a `Content-Type` means, and which one a file has."""
 
 from __future__ import annotations
 
 from functools import lru_cache
+
+_TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt": "vtt"}
+_TYPES = {
+    **{name: f"text/{kind}; charset=utf-8" for name, kind in _TEXTS.items()},
+    "css": "text/css",
+    "js": "application/javascript",
+    "mjs": "text/javascript",
+    "json": "application/json",
+    "map": "application/json",
+    "webmanifest": "application/manifest+json",
+    "xml": "application/xml",
+    "pdf": "application/pdf",
+    "wasm": "application/wasm",
+    "zip": "application/zip",
+    "png": "image/png",
+    "jpg": "image/jpeg",
+    "jpeg": "image/jpeg",
+    "gif": "image/gif",
+    "webp": "image/webp",
+    "avif": "image/avif",
+    "svg": "image/svg+xml",
+    "ico": "image/x-icon",
+    "woff": "font/woff",
+    "woff2": "font/woff2",
+    "ttf": "font/ttf",
+    "otf": "font/otf",
+    "mp4": "video/mp4",
+    "webm": "video/webm",
+    "mp3": "audio/mpeg",
+    "ogg": "audio/ogg",
+    "wav": "audio/wav",
+}
+"""Content types by extension. The operating system's table is not used, because it varies."""
+UNKNOWN_TYPE = "application/octet-stream"
+
+
+def content_type_of(name: str) -> str:
+    """Return the content type for a file name's extension."""
+    return _TYPES.get(name.rpartition(".")[2].lower(), UNKNOWN_TYPE)
 
 
 @lru_cache(32)

@@ -14,6 +14,7 @@ STATUS = "_status"
 STREAM = "_sse"
 PROGRESS_STREAM = "_progress"
 """Beside `STREAM`: the cell and the name of the progress stream to follow."""
+REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 SET_COOKIE = "set-cookie"
 """The only header that may be repeated, in which case its value is a List."""
 

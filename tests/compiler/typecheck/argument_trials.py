@@ -6,7 +6,7 @@ A trial is a template such as `split(_, ",")`, and the name of a sample for its 
 import io
 from typing import NamedTuple
 
-from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, ROUND_PLACES
+from somac.frontend.catalogue.builtins import BUILTINS, FURTHER_FORMS, IN_TESTS, ROUND_PLACES
 from somac.manifest import parse_manifest
 from somac.typecheck import infer
 from somart.cell_tests.runner import run_tests
@@ -24,7 +24,7 @@ _FILE = '{ name: "a.csv", content_type: "text/csv", content: bytes("a") }'
 
 SAMPLES = {
     # name: (type, values). A type works if any of its values, or the valid argument, does.
-    "int": ("Int", ["1", "200", "0"]),
+    "int": ("Int", ["1", "200", "0", "301"]),
     "float": ("Float", ["1.5"]),
     "decimal": ("Decimal", ['decimal("2")']),
     "string": ("String", ['"1"', '"a"', '"[]"', '"{{}}"', '"2028-01-02"', '"200"', '","']),
@@ -136,7 +136,8 @@ class Template(NamedTuple):
 def templates(builtins=None):
     """Return a template for each parameter of each documented signature."""
     made = {}
-    for builtin in builtins or (*BUILTINS.values(), ROUND_PLACES, *IN_TESTS.values()):
+    forms = (ROUND_PLACES, *FURTHER_FORMS.values())
+    for builtin in builtins or (*BUILTINS.values(), *forms, *IN_TESTS.values()):
         for signature in (x for x in builtin.signatures if not x.label):
             valid = [_valid(builtin.name, parameter) for parameter in signature.parameters]
             for at, parameter in enumerate(signature.parameters):

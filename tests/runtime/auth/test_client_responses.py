@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from urllib.parse import quote
 
 import pytest
@@ -9,7 +10,7 @@ import trio
 
 from somac.check.passes import check
 from somac.load import load_text
-from somac.manifest import Manifest
+from somac.manifest import AuthSection, Manifest
 from somac.resolve.web.request_uses import reads_request_url
 from somart.core.http.messages.message import Request
 from somart.core.http.messages.trusted_proxies import TrustedProxies
@@ -242,6 +243,24 @@ def test_a_python_handler_can_see_the_url():
 def test_older_editions_ignore_the_second_argument_of_redirect(edition):
     text = 'cell A { on f() [GET "/"] { redirect("https://a.test/", 301) } }'
     assert Served(text, edition=edition).ask("GET", "/").headers["location"] == "https://a.test/"
+
+
+def test_a_redirect_has_its_status_also_in_the_description():
+    served = Served('cell A { on f() [GET "/"] { redirect("https://a.test/", 301) } }')
+    assert served.ask("GET", "/").status == 301
+    described = json.loads(served.ask("GET", "/openapi.json").body)["paths"]["/"]["get"]
+    assert described["responses"].keys() & {"301", "302"} == {"301"}
+
+
+def test_the_manifest_names_the_session_cookie():
+    text = """cell A {
+        on login() [POST "/login"] { sign_in("ann") }
+        on me() [GET "/me", user] { 1 }
+    }"""
+    served = Served(text, Manifest(auth=AuthSection(session_cookie="AUTH")))
+    cookie = served.ask("POST", "/login").headers["set-cookie"].partition(";")[0]
+    assert cookie.startswith("AUTH=")
+    assert served.ask("GET", "/me", headers={"Cookie": cookie}).status == 200
 
 
 def test_the_dashboard_shows_the_reason_of_a_rejection():

@@ -47,6 +47,8 @@ ARGUMENTS = {
         "sha256 sha512 sha1 md5 base64_encode bytes url_encode url_decode": '"a b"',
         "markup html redirect sse": '"/a"',
         "substring": '"abc", 1, 2',
+        "pad_start pad_end": '"a", 3 ; 7, 3, "0"',
+        "media_type": '"a.png"',
         "str_at": '"abc", 1',
         "join": NUMBERS + ', "-"',
         "nth top bottom take drop": f"{NUMBERS}, 2 ; {NUMBERS}, 9",

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 from ...model.program_spec import HandlerInfo
 from ...validation.handler_signature import CATCH_ALL
+from ...values.media_types import UNKNOWN_TYPE, content_type_of
 from ..messages.body_parsing import decode_percent
 from ..messages.message import Request, Response
 from .navigation import is_navigation
 from .response_builder import plain
 from .route_table import RouteTable
 from .routing import path_of
-from .static_files import UNKNOWN_TYPE, ServedFile, StaticFolder, content_type
+from .static_files import ServedFile, StaticFolder
 
 if TYPE_CHECKING:
     from ..messages.asgi_types import Application
@@ -74,7 +75,7 @@ class Frontend:
         if segments[0] in self._reserved or any(part.startswith(".") for part in segments):
             return False
         # A dot alone does not make an asset: `/users/ann@example.com` is a page.
-        return "." not in name or content_type(name) == UNKNOWN_TYPE
+        return "." not in name or content_type_of(name) == UNKNOWN_TYPE
 
 
 def missing_index(root: Path) -> str:
@@ -123,7 +124,7 @@ def _sender(
     from starlette.responses import FileResponse
     from starlette.staticfiles import NotModifiedResponse, StaticFiles
 
-    media = content_type(file.path)
+    media = content_type_of(file.path)
     accepts_gzip = _GZIP.search(request.headers.get(b"accept-encoding", b""))
     is_whole = request.method == "GET" and b"range" not in request.headers
     compresses = bool(accepts_gzip and is_whole and _COMPRESSIBLE.search(media))

@@ -11,56 +11,19 @@ import stat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...values.media_types import content_type_of
 from ..messages.message import Request, Response
 from .response_builder import plain
 
 if TYPE_CHECKING:
     from ..messages.asgi_types import Application
 
-_TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt": "vtt"}
-_TYPES = {
-    **{name: f"text/{kind}; charset=utf-8" for name, kind in _TEXTS.items()},
-    "css": "text/css",
-    "js": "application/javascript",
-    "mjs": "text/javascript",
-    "json": "application/json",
-    "map": "application/json",
-    "webmanifest": "application/manifest+json",
-    "xml": "application/xml",
-    "pdf": "application/pdf",
-    "wasm": "application/wasm",
-    "zip": "application/zip",
-    "png": "image/png",
-    "jpg": "image/jpeg",
-    "jpeg": "image/jpeg",
-    "gif": "image/gif",
-    "webp": "image/webp",
-    "avif": "image/avif",
-    "svg": "image/svg+xml",
-    "ico": "image/x-icon",
-    "woff": "font/woff",
-    "woff2": "font/woff2",
-    "ttf": "font/ttf",
-    "otf": "font/otf",
-    "mp4": "video/mp4",
-    "webm": "video/webm",
-    "mp3": "audio/mpeg",
-    "ogg": "audio/ogg",
-    "wav": "audio/wav",
-}
-"""Content types by extension. The operating system's table is not used, because it varies."""
-UNKNOWN_TYPE = "application/octet-stream"
 _PRIVATE = re.compile(r"\.(git|hg|svn|npmrc|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
 
 
 def is_private(path: str) -> bool:
     """Return whether a relative path leads to secrets, a repository or an editor's file."""
     return any(map(_PRIVATE.fullmatch, path.split(os.sep)))
-
-
-def content_type(name: str) -> str:
-    """Return the content type for a file name's extension."""
-    return _TYPES.get(name.rpartition(".")[2].lower(), UNKNOWN_TYPE)
 
 
 class ServedFile(NamedTuple):
@@ -107,7 +70,7 @@ def _file(path: str, found: os.stat_result) -> Application:
     async def application(scope: Any, receive: Any, send: Any) -> None:
         response = files.file_response(path, found, scope)
         if response.status_code != 304:
-            response.headers["content-type"] = content_type(path)
+            response.headers["content-type"] = content_type_of(path)
             response.headers["x-content-type-options"] = "nosniff"
         response.headers["cache-control"] = "no-cache"
         await response(scope, receive, send)

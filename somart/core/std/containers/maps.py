@@ -36,12 +36,15 @@ def with_(*args: Value) -> dict[str, Value]:
 
 
 def without(*args: Value) -> dict[str, Value]:
-    """Return a copy of a Map without the given keys."""
+    """Return a copy of a Map without the given keys, or Lists of keys."""
     if not args or type(args[0]) is not dict:
         raise type_error("without expects (map, keys...)")
     rest = dict(args[0])
     for key in args[1:]:
-        rest.pop(text(key), None)
+        rest.pop(text(key), None)  # a tuple is a List, and may be a key itself
+        if type(key) is list:
+            for item in key:
+                rest.pop(text(item), None)
     return rest
 
 

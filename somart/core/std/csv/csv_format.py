@@ -33,6 +33,10 @@ def _is_date_format(v: Value) -> bool:
     return type(v) is str and "%y" in v.lower() and any(code in v for code in _MONTH_CODES)
 
 
+def _is_names(v: Value) -> bool:
+    return type(v) is list and all(type(name) is str for name in v)
+
+
 _OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
     "separator": (lambda v: v in tuple(SEPARATORS), _SEPARATED_BY),
     "encoding": (_is_encoding, 'encoding is a name such as "windows-1250" or "shift_jis"'),
@@ -45,8 +49,12 @@ _OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
     "timezone": (lambda v: type(v) is str, 'timezone is a name such as "UTC" or "Europe/Paris"'),
     "skip": (lambda v: type(v) is int and v >= 0, "skip is a number of lines"),
     "strings": (
-        lambda v: type(v) is bool or (type(v) is list and all(type(n) is str for n in v)),
+        lambda v: type(v) is bool or _is_names(v),
         "strings is true or a List of column names",
+    ),
+    "header": (
+        lambda v: type(v) is bool or (_is_names(v) and len(v) == len(set(v)) > 0),
+        "header is false or a List of different column names",
     ),
 }
 

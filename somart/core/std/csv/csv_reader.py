@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 from decimal import Decimal
+from itertools import chain
 
 from ...base.text_decoding import TextDecodingError, decode_text, detect_encoding
 from ...errors import invalid_value
@@ -64,6 +65,8 @@ class CSVOptions:
     """Lines above the column names."""
     strings: bool | frozenset[str] = False
     """The columns that are never converted to numbers; True for all."""
+    header: bool | list[str] = True
+    """Whether the first line names the columns, or the names for a text without such a line."""
 
 
 def decode_csv(data: bytes, encoding: str | None = None) -> str:
@@ -98,6 +101,8 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     names = [unescape_formula(name) for name in header.fields]
     columns = _named_columns(names, [record.fields for record in found], header.line)
     values = [_column_values(name, column, options) for name, column in columns.items()]
+    if not options.header:
+        return [list(row) for row in zip(*values, strict=True)]
     return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
 
 
@@ -113,19 +118,22 @@ def read_records(content: str, options: CSVOptions) -> tuple[Record | None, list
         line += options.skip
     separator = separator or detect_separator(content)
     found = records(content, separator, line)
-    header = next(found, None)
+    header = Record(line, options.header) if isinstance(options.header, list) else next(found, None)
     if header is None:
         return None, [], separator
+    if not options.header:  # the first record is data, and gives the number of columns
+        found = chain([header], found)
+        header = Record(header.line, [str(index) for index in range(len(header.fields))])
     table, missing = [], 0
     for record in found:
-        missing += _fit_to_header(record, header)
+        missing += _fit_to_header(record, header, is_in_text=options.header is True)
         if missing > MAX_EMPTY_CELLS:
             raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
         table.append(record)
     return header, table, separator
 
 
-def _fit_to_header(record: Record, header: Record) -> int:
+def _fit_to_header(record: Record, header: Record, is_in_text: bool) -> int:
     """Pad or trim a record with empty fields, and return how many were missing."""
     fields, width = record.fields, len(header.fields)
     missing = width - len(fields)
@@ -134,9 +142,10 @@ def _fit_to_header(record: Record, header: Record) -> int:
     elif missing:
         if any(fields[width:]):
             lost = excerpt(next(filter(None, fields[width:])))
+            expected = f"line {header.line} names {width}" if is_in_text else f"a row has {width}"
             raise CSVError(
                 record.line,
-                f"{len(fields)} fields, but line {header.line} names {width}, so {lost} would be "
+                f"{len(fields)} fields, but {expected}, so {lost} would be "
                 f"lost. Quote fields that contain the separator; {TITLE_HINT}",
             )
         del fields[width:]

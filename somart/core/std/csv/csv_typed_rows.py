@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, tzinfo
 from typing import NamedTuple
 
@@ -52,6 +53,8 @@ class _Column(NamedTuple):
 def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return rows with exactly the declared fields; other columns are ignored. Raises CSVError."""
     assert isinstance(row_type, RecordType)
+    if not options.header:
+        options = replace(options, header=list(map(row_type.wire_name, row_type.fields)))
     header, records, separator = read_records(content, options)
     columns = _columns(header or Record(1, []), row_type)
     ambiguous = _with_ambiguous_points(columns, records, separator)

@@ -168,6 +168,24 @@ def max_(*args: Value) -> Value:
     return _extreme("max", args)
 
 
+def min_item(items: Value) -> Value:
+    """Evaluate `min(items)`, which is `()` for an empty List."""
+    return _extreme_item("min", items)
+
+
+def max_item(items: Value) -> Value:
+    return _extreme_item("max", items)
+
+
+def _extreme_item(name: str, items: Value) -> Value:
+    if type(items) is not list:
+        raise type_error(f"{name} expects a List or two values, got {excerpt(items)}")
+    extreme = None
+    for item in items:
+        extreme = _extreme(name, (extreme, item))
+    return extreme
+
+
 def clamp(*args: Value) -> Value:
     require_args(args, 3, "clamp expects (value, min, max)")
     return _clamped(*_same_type("clamp", *args[:3]))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random as _random
 
 from ...base.system import after_fork
+from ...errors import type_error
 from ...txn.replay_recording import observe
 from ...txn.transaction import CURRENT
 from ...values.number_coercion import as_int
@@ -25,6 +26,17 @@ def random(*args: Value) -> Value:
     if low >= high:
         return low
     return int(observe("random", lambda: _generator().randrange(low, high)))
+
+
+def shuffle(items: Value, *_: Value) -> list[Value]:
+    """Return the items in a random order. Replays and the verifier see each draw as `random`."""
+    if type(items) is not list:
+        raise type_error("shuffle expects a List")
+    shuffled = list(items)
+    for last in range(len(shuffled) - 1, 0, -1):
+        chosen = random(last + 1)
+        shuffled[last], shuffled[chosen] = shuffled[chosen], shuffled[last]
+    return shuffled
 
 
 def unit() -> float:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
+from ...base import limits
 from ...errors import invalid_value, type_error
 from ...values.argument_checks import require_args
 from ...values.compare import equal
@@ -42,6 +43,41 @@ def split(*args: Value) -> list[Value]:
     if not _all_strings(*args[:2]):
         raise type_error("split expects (string, delimiter)")
     return split_text(args[0], args[1])
+
+
+def split_limited(whole: Value, separator: Value, limit: Value) -> list[Value]:
+    """Split a String into at most `limit` parts, of which the last has all the rest."""
+    if type(limit) is not int or limit < 1:
+        raise invalid_value(f"split: the limit is an Int of at least 1, got {excerpt(limit)}")
+    parts = split(whole, separator)
+    if len(parts) > limit:
+        parts[limit - 1 :] = [separator.join(parts[limit - 1 :])]
+    return parts
+
+
+def pad_start(value: Value, width: Value, fill: Value = " ", *_: Value) -> str:
+    """Pad on the left. Zeros go between the sign of an Int and its digits."""
+    padding = _padding("pad_start", value, width, fill)
+    if type(value) is int and fill == "0":
+        return text(value).zfill(max(width, 0))
+    return padding + text(value)
+
+
+def pad_end(value: Value, width: Value, fill: Value = " ", *_: Value) -> str:
+    return text(value) + _padding("pad_end", value, width, fill)
+
+
+def _padding(name: str, value: Value, width: Value, fill: Value) -> str:
+    """Return the characters that a String or an Int lacks to be `width` long."""
+    if type(value) not in (str, int):
+        raise invalid_value(f"{name} expects a String or an Int, got {excerpt(value)}")
+    if type(width) is not int or width > limits.PADDED_CHARS:
+        most = limits.PADDED_CHARS
+        raise invalid_value(f"{name}: the width is an Int up to {most:,}, got {excerpt(width)}")
+    if type(fill) is not str or not fill:
+        raise invalid_value(f"{name}: the fill is a String that is not empty, got {excerpt(fill)}")
+    missing = max(width - len(text(value)), 0)
+    return (fill * (missing // len(fill) + 1))[:missing]
 
 
 def replace(*args: Value) -> str:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 
+from ...errors import type_error
 from ...model.header_syntax import CONTROL_CHARACTER
 from ...txn.outcomes.error_values import unhandled_error
 from ...values.markup import with_htmx
-from ...values.response_marker import SET_COOKIE, STATUS, STREAM
-from ...values.string_format import text
+from ...values.response_marker import REDIRECT_STATUSES, SET_COOKIE, STATUS, STREAM
+from ...values.string_format import excerpt, text
 from ...values.value_types import Value
 
 _LOCAL_PATH = re.compile(r"/(?![/\\])[^\x00-\x1f\x7f]*")
@@ -43,12 +44,23 @@ def html(*args: Value) -> dict[str, Value]:
 
 
 def redirect(*args: Value) -> dict[str, Value]:
-    """Build a redirect: `redirect(address)`, or `redirect(address, fallback)` within this site."""
+    """Build a redirect: `redirect(address)`, or `redirect(address, fallback)` within this site.
+
+    The status may follow either form.
+    """
+    status = 302
+    if len(args) > 2:
+        status = args[2]
+    elif len(args) == 2 and type(args[1]) is int:
+        args, status = args[:1], args[1]
+    if type(status) is not int or status not in REDIRECT_STATUSES:
+        known = ", ".join(map(str, REDIRECT_STATUSES))
+        raise type_error(f"redirect: the status is one of {known}, got {excerpt(status)}")
     address = text(args[0]) if args else "/"
     if len(args) > 1 and not _LOCAL_PATH.fullmatch(address):
         address = text(args[1])
     address = CONTROL_CHARACTER.sub(lambda match: f"%{ord(match[0]):02X}", address)
-    return {STATUS: 302, "_body": "", "Location": address}
+    return {STATUS: status, "_body": "", "Location": address}
 
 
 def redirect_without_fallback(*args: Value) -> dict[str, Value]:

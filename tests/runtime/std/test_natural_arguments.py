@@ -1,0 +1,91 @@
+"""The calls that users of other languages expect to work."""
+
+from functools import cache
+
+import pytest
+
+from somac.check import check
+from somac.manifest import Manifest
+from somart import App
+from somart.core import std
+from somart.core.errors import SomaError
+from tests.support.programs import compile_program, compile_text, load_program
+
+RESULTS = {
+    'without(_ann(), ["hash", "age"])': {"name": "ann"},
+    'without(_ann(), split("hash,age", ","))': {"name": "ann"},
+    "without(with({}, (1, 2), 3), (1, 2))": {},
+    "[max([4, 9, 1]) + 1, [4, 9, 1] |> min, max(range(0, 0)) ?? -1]": [10, 1, -1],
+    "[[1, 2], [4, 3]] |> map(max)": [2, 4],
+    "max([1, 2.5, ()])": 2.5,
+    "min([date(2028, 2, 1), date(2028, 1, 9)])": "2028-01-09",
+    "_most()": 3,
+    '[split("a=b=c", "=", 2), split("a", "=", 2)]': [["a", "b=c"], ["a"]],
+    '[pad_start(-7, 4, "0"), pad_start("abc", 2), pad_end("é", 4, "xy")]': ["-007", "abc", "éxyx"],
+    '[media_type("a.b.TXT"), media_type("png")]': ["text/plain", "application/octet-stream"],
+    'from_csv("a,1\\nb,2", { header: false })': [["a", 1], ["b", 2]],
+    'from_csv("a,1", { header: ["x", "y"] })': [{"x": "a", "y": 1}],
+    'from_csv("a,1,2", User, { header: false })': [{"name": "a", "age": 1, "hash": "2"}],
+    'from_csv("", User, { header: false })': [],
+    'redirect("//a.test", 301)': {"_status": 301, "_body": "", "Location": "//a.test"},
+    'redirect("//a.test", "/", 303)': {"_status": 303, "_body": "", "Location": "/"},
+}
+
+
+@cache
+def program_and_app():
+    handlers = "\n".join(f"on call{at}() {{ {call} }}" for at, call in enumerate(RESULTS))
+    program = load_program(f"""cell type User {{ name: String, age: Int, hash: String }}
+        cell A {{
+            on _ann() -> User {{ {{ name: "ann", age: 3, hash: "h" }} }}
+            const MOST = max([1, 3])
+            on _most(n: Int = MOST) {{ n }}
+            {handlers}
+        }}""")
+    return program, App(compile_program(program))
+
+
+@pytest.mark.parametrize(("at", "call"), list(enumerate(RESULTS)))
+def test_a_natural_call_gives_the_expected_value(at, call):
+    assert program_and_app()[1].call("A", f"call{at}") == RESULTS[call]
+
+
+def test_the_natural_calls_have_no_diagnostics():
+    assert [d.message for d in check(program_and_app()[0], Manifest())] == []
+
+
+@pytest.mark.parametrize(
+    ("code", "body"),
+    [
+        ("A371", "max(numbers) + 1"),
+        ("A370", "max(3)"),
+        ("A370", "max([text])"),
+        ("A428", "shuffle(numbers)\nnumbers"),
+        ("A496", "redirect(text, 301)"),
+    ],
+)
+def test_a_misuse_is_reported(code, body):
+    text = f'cell A {{ on f(numbers: List<Int>, text: String) [GET "/"] {{ {body} }} }}'
+    assert [d.code for d in check(load_program(text), Manifest())] == [code]
+
+
+def test_shuffle_reaches_each_order_and_keeps_its_argument():
+    items = [1, 2, 3]
+    assert len({tuple(std.shuffle(items)) for _ in range(300)}) == 6
+    assert items == [1, 2, 3]
+
+
+def test_a_cell_beyond_the_given_columns_is_not_dropped():
+    with pytest.raises(SomaError, match="line 2: 3 fields, but a row has 2"):
+        std.from_csv("a,1\nb,2,3", {"header": False})
+
+
+def test_an_older_edition_still_ignores_the_third_argument_of_split():
+    app = App(compile_text('cell A { on f() { split("a=b=c", "=", 2) } }', edition="2027"))
+    assert app.call("A", "f") == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("name", ["shuffle", "pad_start", "pad_end", "media_type"])
+def test_a_handler_keeps_the_name_of_a_new_builtin(name):
+    text = f"cell A {{ on {name}(a: Int, b: Int) {{ a + b }}\non f() {{ {name}(1, 2) }} }}"
+    assert App(compile_text(text)).call("A", "f") == 3
