@@ -439,18 +439,20 @@ def props() -> None:
 @app.command()
 def explain(
     code: Annotated[
-        str,
+        list[str],
         typer.Argument(
-            help="A diagnostic (E012), a builtin (split), or a line with a query (app.cell:41).",
+            help="A diagnostic (E012), a name (split, require, File, rate_limit, serve.port),"
+            " a topic (pagination), or a line with a query (app.cell:41)."
+            " The topic 'manual' lists the pages.",
             autocompletion=explain_topics,
         ),
     ],
     as_json: Annotated[bool, typer.Option("--json", help="Print the plans as JSON.")] = False,
 ) -> None:
-    """Explain a diagnostic, a builtin, or a query plan."""
+    """Look up a word in the manual, or show a query plan."""
     from .source_commands.inspect_commands import explain_code
 
-    _done(explain_code(code, as_json))
+    _done(explain_code(" ".join(code), as_json))
 
 
 @app.command()

@@ -57,11 +57,11 @@ def programs_or_handlers(incomplete: str) -> list[str]:
 
 
 def explain_topics(incomplete: str) -> list[str]:
-    """Complete the diagnostic codes and builtins that `soma explain` accepts."""
+    """Complete the diagnostic codes, names and pages that `soma explain` accepts."""
     from ..check.codes import CODES
-    from ..reference.entries import entries
+    from ..reference.lookup import known_words
 
-    return [word for word in (*CODES, *entries()) if word.startswith(incomplete)]
+    return [word for word in (*CODES, *known_words()) if word.startswith(incomplete)]
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:

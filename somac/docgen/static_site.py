@@ -19,6 +19,7 @@ from shutil import copyfile
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from ..reference.manual import anchor_of
 from .highlighting import highlighted
 
 HERE = files(__package__)
@@ -58,7 +59,7 @@ def write_site(pages: Sequence[SitePage], out: Path) -> None:
     out.mkdir(parents=True, exist_ok=True)
     indexes: dict[str, list[tuple[str, str, str]]] = {}
     urls = {
-        path.resolve(): f"{page.name}.html#{_anchor(heading)}".removesuffix("#")
+        path.resolve(): f"{page.name}.html#{anchor_of(heading)}".removesuffix("#")
         for page in pages
         for path, heading in page.sources.items()
     }
@@ -102,7 +103,7 @@ def _render(page: SitePage, urls: Mapping[Path, str]) -> tuple[str, list[tuple[s
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             title, heading = _plain(tokens[index + 1]), token.map
-            anchor = _anchor(title)
+            anchor = anchor_of(title)
             anchors[anchor] += 1  # two cells may have handlers with the same name
             if anchors[anchor] > 1:
                 anchor += f"-{anchors[anchor] - 1}"
@@ -148,11 +149,6 @@ def _plain(token: Token) -> str:
     if not token.children:
         return token.content
     return "".join(" " if child.type == "softbreak" else child.content for child in token.children)
-
-
-def _anchor(title: str) -> str:
-    """Return a heading's anchor in the style of GitHub: lowercase letters, digits and hyphens."""
-    return re.sub(r"[^\w\- ]", "", title.lower()).strip().replace(" ", "-")
 
 
 def _target(link: str, folder: Path | None, urls: Mapping[Path, str]) -> str:

@@ -12,23 +12,23 @@ from dataclasses import dataclass
 
 from somart.core.values.scalars import SCALARS
 
-from ..check.storage.slot_properties import ADDED, BUILT_IN, OF_TENANT
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.expansion.derived_records import PATCH
 from ..frontend.expansion.form_records import FORM, FORM_FIELD
+from ..frontend.expansion.wire_notes import FILE
 from ..frontend.program import Program, sections
 from ..frontend.syntax.printer import type_text
 from ..reference.entries import entries
+from .annotation_context import annotations_at
 from .documents import Document
 from .form_members import form_members
 from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
 """The number of characters before the cursor that are examined to determine the context."""
-TYPES = (*SCALARS, "Map", "List", "Any", "Request", PATCH, FORM, FORM_FIELD)
-CONSTRAINTS = ("min_length", "max_length", "ge", "gt", "le", "lt", "pattern", "email")
+TYPES = (*SCALARS, "Map", "List", "Any", "Request", FILE, PATCH, FORM, FORM_FIELD)
 SECTIONS = {
     "on": "a handler: one transaction",
     "memory": "the cell's slots",
@@ -44,25 +44,6 @@ SECTIONS = {
     "interior": "nested cells",
     "rule": "a property of its data, which `soma verify` checks",
     "rules": "the assertions of a test cell",
-}
-RULE_ANNOTATIONS = {
-    "enforced": "a transaction that violates the rule is rejected",
-    "proved": "`soma verify` fails unless it proves the rule",
-}
-HANDLER_ANNOTATIONS = {
-    "user": "only authenticated callers",
-    "role": "only callers with one of these roles",
-    "public": "open to everyone",
-    "status": "the status of a success",
-    "max_body": "the route's limit on the body; its files are streamed",
-    "effects": "this GET route or `authenticate` handler may write",
-    "per_user": "its checks and loops are meant only for the rows that the caller may read",
-    "rate_limit": 'at most so many calls: `rate_limit(100, "1min", user)`',
-}
-CELL_ANNOTATIONS = {
-    **{word: HANDLER_ANNOTATIONS[word] for word in ("user", "role", "public", "rate_limit")},
-    "header": 'a header of all its responses: `header("X-Frame-Options", "DENY")`',
-    "main": "its handlers get the operation ids and client methods without a prefix",
 }
 STATEMENTS = (
     "let",
@@ -83,16 +64,7 @@ _STATE = re.compile(
     r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
 )
 _MEMBER = re.compile(r"(?<![\w.])([A-Z]\w*\.)?(\w+)\??\.\w*$")
-_CONSTRAINT = re.compile(r"[:<,]\s*[A-Z]\w*>*\??\s+\[(?:[^\]\n]*,)?\s*\w*$")
 _PATTERN = re.compile(r"\b(?:let|for)\s*([(\[{][^=]*?[)\]}])\s*(?:[=:]|in\b)")
-_PROPERTY = re.compile(r"^\s*\w+\s*:[^\[\n]*\[(?:[^\]\n]*,)?\s*(\w*)$")
-_RULE_ANNOTATION = re.compile(r'\brule\s*"[^"]*"\s*\[(?:\w+,\s*)?\w*$')
-_LAST_NOTE = r"\s*\[(?:[^\]]*,)?\s*\w*$"
-_ANNOTATIONS = (
-    (_RULE_ANNOTATION, RULE_ANNOTATIONS),
-    (re.compile(r"^\s*on\s+\w+\([^{]*\)(?:\s*->[^{\[]*)?" + _LAST_NOTE), HANDLER_ANNOTATIONS),
-    (re.compile(r"^cell\s+\w+" + _LAST_NOTE), CELL_ANNOTATIONS),
-)
 _RULE_RANGES = re.compile(r'\brule\s*"[^"]*"[^"{]*?\bfor\b([^{]*?)(?:\bwhere\b|\{)')
 _TYPE = re.compile(r"\w+\s*:\s*(?:\w+<(?:\w+,\s*)?)?(\w*)$")
 _WORD = re.compile(r"\w*$")
@@ -129,16 +101,11 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
         qualifier, name = member.groups()
         scope = "" if qualifier else document.text[start:offset]  # no variable hides `Cell.slot`
         return _imported(program, symbol_index, name) + _members(program, symbol_index, scope, name)
-    for pattern, words in _ANNOTATIONS:
-        if pattern.search(line):
-            return [CompletionCandidate(word, "property", what) for word, what in words.items()]
-    if _PROPERTY.match(line) and _inside(before, "memory"):
+    if applicable := annotations_at(before):
         return [
-            CompletionCandidate(info.name, "property", info.promise)
-            for info in (*BUILT_IN, *ADDED, *OF_TENANT)
+            CompletionCandidate(name, "property", info.summary, f"`{info.example}`")
+            for name, info in applicable.items()
         ]
-    if _CONSTRAINT.search(line):
-        return [CompletionCandidate(name, "property") for name in CONSTRAINTS]
     if _TYPE.search(line) and not (_within_call(line) or _STEP.search(line)):
         types = [CompletionCandidate(name, "type") for name in TYPES]
         return [*_symbols(symbol_index, SymbolKind.TYPE), *types]
@@ -256,16 +223,6 @@ def _depth(text: str) -> int:
     """Return the number of open braces, ignoring strings and comments."""
     bare = re.sub(r'"(?:[^"\\\n]|\\.)*"|//[^\n]*', "", text)
     return bare.count("{") - bare.count("}")
-
-
-def _inside(before: str, word: str) -> bool:
-    """Return whether the innermost open block is introduced by `word`."""
-    depth = 0
-    for found in reversed(list(re.finditer(r"(\w+)\s*\{|\}", before))):
-        depth += 1 if found[0] == "}" else -1
-        if depth < 0:
-            return found[1] == word
-    return False
 
 
 def _within_call(line: str) -> bool:

@@ -6,11 +6,12 @@ import re
 from collections.abc import Sequence
 
 from ..check.storage.query_costs import cost_of_call
-from ..check.storage.slot_properties import ADDED, BUILT_IN, OF_TENANT
 from ..frontend import nodes as n
+from ..frontend.catalogue.annotations import Target, annotations_of
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.syntax.comments import comment_above
 from ..reference.entries import entries
+from ..reference.manual import with_commands
 from ..resolve import resolve
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import describe_effects
@@ -18,6 +19,7 @@ from ..resolve.code.scopes import Scopes
 from ..typecheck import infer
 from ..verify.results.report import VerifyReport
 from ..workflows.sequential import without_generated_code
+from .annotation_context import annotations_at
 from .documents import Document
 from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
@@ -30,6 +32,8 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
     symbol_index = SymbolIndex() if found is None else found.symbol_index
     mention = symbol_index.at(document.path, offset) if document.exact else None
     word = word_at(document.text, offset)
+    if mention is None and (info := annotations_at(document.text[:offset]).get(word)):
+        return f"`{info.example}`: {info.summary}\n\nSee `soma explain {info.section}`."
     if found is not None and found.program is not None and document.exact:
         typed = typed_name(found.program, document.path, offset, word)
         if typed and (mention is None or mention.symbol.kind is SymbolKind.VARIABLE):
@@ -40,9 +44,9 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
     if word in entries():
         entry = entries()[word]
         result = f"\n// {entry.result}" if entry.result else ""
-        return f"{_code(entry.signature)}\n{entry.text}\n\n{_code(entry.example + result)}"
-    known = next((info for info in (*BUILT_IN, *ADDED, *OF_TENANT) if info.name == word), None)
-    return "" if known is None else f"`{word}`: {known.promise}"
+        text = with_commands(entry.text, "builtins")
+        return f"{_code(entry.signature)}\n{text}\n\n{_code(entry.example + result)}"
+    return ""
 
 
 def word_at(text: str, offset: int) -> str:
@@ -83,7 +87,7 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
 
 def _promises(program: Program, symbol: Symbol) -> list[str]:
     """Describe the guarantees of a slot's properties."""
-    infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED, *OF_TENANT)}
+    infos = {name: info.summary for name, info in annotations_of(Target.SLOT).items()}
     slots = [x for cell, x in program.slots.get(symbol.name, ()) if cell.name == symbol.owner]
     return [
         f"- `{prop.name}`: {infos[prop.name]}"

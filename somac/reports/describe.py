@@ -9,6 +9,7 @@ from ..check.storage.slot_properties import BUILT_IN, PropertyInfo
 from ..check.types.sum_types import states
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.catalogue.annotations import Target, annotations_of
 from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.declarations.policies import operations_of
 from ..frontend.linking.migration_files import without_migration_files
@@ -249,7 +250,7 @@ def props_text() -> str:
 
 def _property_lines(info: PropertyInfo) -> list[str]:
     lines = [f"  {'●' if info.parameterised else '○'} {info.name}"]
-    lines += [f"      promise: {info.promise}"] if info.promise else []
+    lines.append(f"      promise: {annotations_of(Target.SLOT)[info.name].summary}")
     rules = (
         ("contradicts", info.contradicts),
         ("implies", info.implies),

@@ -9,6 +9,7 @@ from somart.core.model import workflow_spec as w
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import nearest
+from ..frontend.catalogue.annotations import Target, annotation_fix, annotations_of
 from ..frontend.program import Program, sections
 from ..frontend.syntax.printer import params_text
 from ..resolve.code.name_resolution import Resolution
@@ -18,7 +19,6 @@ from .layout import Layout
 Problems = Iterator[tuple[str, n.Node, str]]
 """Messages, each with its node and a fix."""
 
-_PROPERTIES = ("bypass_policies", "rows", "public", "encrypted", "keep", "adopts", "accepts")
 _TIME_LIMITS = ("timeout", "in", "at")
 
 
@@ -86,8 +86,8 @@ def _header(program: Program, cell: n.Cell, flow: n.Workflow) -> Problems:
     if flow.was and "." in flow.was.name:
         yield "a workflow cannot move to another cell", flow.was, "keep it until its runs end"
     for prop in flow.properties:
-        if prop.name not in _PROPERTIES:
-            fix = f"write one of {', '.join(_PROPERTIES)}; guards belong on the calling handler"
+        if prop.name not in annotations_of(Target.WORKFLOW):
+            fix = annotation_fix(prop.name, Target.WORKFLOW)
             yield f"a workflow has no property '{prop.name}'", prop, fix
         if prop.name == "keep" and [*map(type, prop.args)] != [n.Duration]:
             yield "`keep` takes a duration", prop, "write `keep(30d)`"

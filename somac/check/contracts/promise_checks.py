@@ -12,7 +12,6 @@ from ...frontend.program import handlers_of, sections, slots_of
 from ...resolve.annotations.access_control import access_of
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import signatures
-from ..storage.slot_properties import first_promise
 
 
 def _every_slot(name: str) -> Callable[[n.Cell], bool]:
@@ -137,7 +136,7 @@ def _requirements(checker: n.Cell) -> Iterator[n.Require]:
 def check_custom(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Apply the rules of every `cell checker` to `cell`."""
     for checker in context.checkers:
-        text = first_promise(checker)
+        text = _first_promise(checker)
         for prop in _requirements(checker):
             if not _passes(cell, prop.constraint):
                 yield _failed(cell, checker, prop, text)
@@ -169,3 +168,12 @@ def _failed(cell: n.Cell, checker: n.Cell, rule: n.Require, text: str | None) ->
     named = rule.constraint.name if isinstance(rule.constraint, n.Name) else None
     remedy = REMEDIES.get(named or "", f"satisfy the check '{rule.otherwise}'")
     return error("E150", "other", what + reason, cell, f"in cell '{cell.name}' {remedy}")
+
+
+def _first_promise(cell: n.Cell) -> str | None:
+    """Return the first descriptive promise in a cell's faces, or None."""
+    for face in sections(cell, n.Face):
+        for declaration in face.declarations:
+            if isinstance(declaration, n.Promise) and isinstance(declaration.value, n.Str):
+                return declaration.value.value
+    return None

@@ -12,6 +12,11 @@ from somart.core.base.units import TIME_UNITS, format_exactly
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.annotations import (
+    Target,
+    annotation_fix,
+    annotations_of,
+)
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.editions import under_edition
@@ -224,30 +229,30 @@ def _is_computed(option: n.Option) -> bool:
     return option.until is None
 
 
-_OPTIONS: dict[str, tuple[Callable[[n.Option], bool], str]] = {
-    "in": (_is_computed, "in 3d"),
-    "at": (_is_computed, "at due"),
-    "tries": (_is_tries, "tries 5"),
-    "pause": (_is_span, "pause 2s..10min"),
-    "timeout": (_is_duration, "timeout 10s"),
-    "at_once": (_is_count, "at_once 5"),
-    "rate": (_is_rate, "rate 100 per 1min"),
-    "by": (_is_computed, "by customer"),
-    "priority": (_is_count, "priority 5"),
-    "fair": (_is_computed, "fair tenant"),
-    "unique": (_is_computed, "unique id"),
+_VALUE_CHECKS: dict[str, Callable[[n.Option], bool]] = {
+    "in": _is_computed,
+    "at": _is_computed,
+    "tries": _is_tries,
+    "pause": _is_span,
+    "timeout": _is_duration,
+    "at_once": _is_count,
+    "rate": _is_rate,
+    "by": _is_computed,
+    "priority": _is_count,
+    "fair": _is_computed,
+    "unique": _is_computed,
 }
 
 
 def _option(option: n.Option) -> Iterator[Diagnostic]:
-    known = _OPTIONS.get(option.word)
+    known = annotations_of(Target.JOB).get(option.word)
     if known is None:
         message = f"`later` has no option '{option.word}'"
-        fix = f"write one of {', '.join(f'`{example}`' for _, example in _OPTIONS.values())}"
+        fix = annotation_fix(option.word, Target.JOB)
         yield error("E251", "other", message, option, fix)
-    elif not known[0](option):
+    elif not _VALUE_CHECKS[option.word](option):
         message = f"invalid value for option `{option.word}` of `later`"
-        yield error("E251", "other", message, option, f"use the form `{known[1]}`")
+        yield error("E251", "other", message, option, f"use the form `{known.example}`")
 
 
 # --- callbacks ------------------------------------------------------------------------------------

@@ -10,6 +10,10 @@ from somart.core.model.path_template import REMAINDER, VARIABLE, Segment, segmen
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.annotations import (
+    Target,
+    annotation_fix,
+)
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.route_paths import PREFIX
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -128,7 +132,7 @@ def _unknown_options(program: Program) -> Iterator[Diagnostic]:
         for name, _ in cell.agent_options:
             if name not in (PREFIX, TAG):
                 message = f"unknown option '{name}' of cell '{cell.name}'"
-                fix = f"the options are `{PREFIX}` and `{TAG}`"
+                fix = annotation_fix(name, Target.CELL)
                 yield error("E400", _KIND, message, n.Unit(span=cell.name_span), fix)
 
 

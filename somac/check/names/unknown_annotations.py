@@ -10,10 +10,18 @@ from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import misspelt, nearest
+from ...frontend.catalogue.annotations import (
+    HANDLER_TARGETS,
+    Target,
+    annotation_fix,
+    annotations_of,
+    meanings_of,
+)
+from ...frontend.declarations.cell_guards import RATE_LIMIT
 from ...frontend.declarations.identity_handlers import IDENTITY_KINDS, identity_kind
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, python_of, sections
-from ...resolve.access.policies import BYPASS, PER_USER, ROWS, has_public_rows, policies_of
+from ...resolve.access.policies import ROWS, has_public_rows, policies_of
 from ...resolve.annotations.access_control import (
     EVENTS,
     KINDS,
@@ -24,35 +32,32 @@ from ...resolve.annotations.access_control import (
     mistaken_guards,
     names_of,
 )
-from ...resolve.annotations.routes import is_route_annotation
-from ...resolve.annotations.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
-from ...resolve.code.jobs import OUTSIDE
+from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
 from ..context import CheckContext, advice, error
 from ..contracts.identity_handlers import identity_errors
 from ..storage.slot_properties import PropertyTable, misspelt_property, wrong_value
 from .duplicate_declarations import signatures
 
-OF_HANDLERS = (
-    *("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, SCAN, BOUNDED, BYPASS),
-    *KINDS,
-    PER_USER,
-)
-OF_PYTHON = ("python", "pure", "process", "timeout", "raises", "file_streams")
+OF_HANDLERS = annotations_of(Target.HANDLER).keys() - {RATE_LIMIT, COMMIT_ON_ERROR}
+"""The annotations of any handler, without the two that `is_route_annotation` accepts."""
+OF_PYTHON = annotations_of(Target.PYTHON)
 """Additional annotations of Python handlers, which the grammar has already parsed."""
-OF_MACHINES = ("max_instances",)
-OF_TOOLS = ("capability",)
 
 
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the annotations of state machines, then handlers, then tools."""
     for machine in sections(cell, n.Machine):
         may_have_rows = policies_of(context.program) or has_public_rows(cell, machine)
-        of_machines = (*OF_MACHINES, PUBLIC, *([ROWS] if may_have_rows else []))
+        usable = [name for name in annotations_of(Target.MACHINE) if name != ROWS or may_have_rows]
         owner = f"state machine '{machine.name}'"
         for prop in machine.properties:
-            yield from _unused_annotation(prop.name, of_machines, owner, prop)
-            if prop.name in OF_MACHINES and (found := wrong_value(prop, machine.name)):
-                yield found
+            if prop.name not in usable:
+                fix = annotation_fix(prop.name, Target.MACHINE)
+                if prop.name == ROWS:
+                    fix = f"declare a policy for that slot, or remove `{ROWS}`"
+                yield _unused_annotation(prop.name, usable, owner, prop, fix)
+            elif prop.name == "max_instances" and (problem := wrong_value(prop, machine.name)):
+                yield problem
     for handler in sections(cell, n.Handler):
         guards = mistaken_guards(context.program, handler)
         for note in handler.annotations:
@@ -64,9 +69,12 @@ def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
                 )
         yield from _contradictions(handler)
         yield from _unknown_senders(handler, context)
+    of_tools = annotations_of(Target.TOOL)
     for tool in signatures(cell, "tool"):
         for word, _ in tool.capabilities:
-            yield from _unused_annotation(word, OF_TOOLS, f"tool '{tool.name}'", tool)
+            if word not in of_tools:
+                fix = annotation_fix(word, Target.TOOL)
+                yield _unused_annotation(word, of_tools, f"tool '{tool.name}'", tool, fix)
 
 
 def _mistaken_guard(word: str, handler: n.Handler) -> Diagnostic:
@@ -90,20 +98,19 @@ def _contradictions(handler: n.Handler) -> Iterator[Diagnostic]:
 
 
 def _unused_annotation(
-    word: str, known: Iterable[str], owner: str, node: n.Node
-) -> Iterator[Diagnostic]:
-    if word in known:
-        return
-    near = misspelt(word, known)
-    if near is not None:
-        yield misspelt_property(word, near, owner, node)
-        return
-    yield advice(
-        "A107",
-        f"'{word}' has no effect on {owner}",
-        node,
-        f"remove `{word}`; the known annotations are {', '.join(known)}",
-    )
+    word: str, usable: Iterable[str], owner: str, node: n.Node, fix: str
+) -> Diagnostic:
+    if near := misspelt(word, usable):
+        return misspelt_property(word, near, owner, node)
+    return advice("A107", f"'{word}' has no effect on {owner}", node, fix)
+
+
+def _handler_fix(word: str, handler: n.Handler) -> str:
+    if word in IDENTITY_KINDS:
+        return f'set `edition = "2028"` in soma.toml, or remove `{word}`'
+    if python_of(handler) is None:
+        return annotation_fix(word, *HANDLER_TARGETS)
+    return annotation_fix(word, *HANDLER_TARGETS, Target.PYTHON)
 
 
 def _check_handler_annotation(
@@ -131,10 +138,12 @@ def _check_handler_annotation(
             yield error("E108", "invalid_properties", message, handler, "write `raises(KeyError)`")
         return
     if word not in OF_HANDLERS and (not names or misspelt(word, OF_HANDLERS)):
-        yield from _unused_annotation(word, known, f"handler '{handler.name}'", handler)
+        fix = _handler_fix(word, handler)
+        yield _unused_annotation(word, known, f"handler '{handler.name}'", handler, fix)
     elif word not in OF_HANDLERS:
-        message = f"unknown annotation '{word}(…)' on handler '{handler.name}'"
-        fix = f"write one of {', '.join(f'`{one}(…)`' for one in NAMED)}"
+        problem = "invalid" if meanings_of(word) else "unknown"
+        message = f"{problem} annotation '{word}(…)' on handler '{handler.name}'"
+        fix = _handler_fix(word, handler)
         yield error("E108", "invalid_properties", message, handler, fix)
     elif takes != bool(names):
         message = f"'{word}' of handler '{handler.name}' takes {'names' if takes else 'no names'}"

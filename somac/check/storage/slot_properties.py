@@ -10,8 +10,8 @@ from somart.core.base.units import format_duration
 from ...frontend import nodes as n
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.spelling import misspelt, nearest
+from ...frontend.catalogue.annotations import Target, annotations_of
 from ...frontend.declarations.foreign_keys import ARROW, REFERENCES
-from ...frontend.declarations.tenant_slots import NO_TENANT
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, per_program, sections
@@ -32,98 +32,45 @@ class PropertyInfo(Frozen):
     implies: tuple[str, ...] = ()
     requires: tuple[str, ...] = ()
     parameterised: bool = False
-    promise: str = ""
 
 
 DURABILITY, CONSISTENCY, MUTABILITY = "durability", "consistency", "mutability"
 
 BUILT_IN: tuple[PropertyInfo, ...] = (
-    PropertyInfo("persistent", DURABILITY, ("ephemeral",), promise="data survives restarts"),
-    PropertyInfo(
-        "ephemeral", DURABILITY, ("persistent", "retain"), promise="data is lost at a restart"
-    ),
-    PropertyInfo(
-        "consistent",
-        CONSISTENCY,
-        ("eventual", "local"),
-        promise="all readers see the same order of writes",
-    ),
-    PropertyInfo(
-        "eventual", CONSISTENCY, ("consistent", "local"), promise="replicas converge eventually"
-    ),
-    PropertyInfo("local", CONSISTENCY, ("consistent", "eventual"), promise="stays on one node"),
-    PropertyInfo(
-        "immutable",
-        MUTABILITY,
-        ("evict", "versioned"),
-        ("consistent",),
-        promise="a key is written once",
-    ),
-    PropertyInfo(
-        "versioned",
-        MUTABILITY,
-        ("immutable",),
-        promise="earlier values are kept, optionally for a time: versioned(90d)",
-    ),
-    PropertyInfo("ttl", parameterised=True, promise="entries expire after a time"),
-    PropertyInfo(
-        "retain",
-        None,
-        ("ephemeral",),
-        ("persistent",),
-        parameterised=True,
-        promise="entries are kept for a time",
-    ),
-    PropertyInfo("capacity", parameterised=True, promise="limits the number of entries"),
-    PropertyInfo(
-        "evict",
-        None,
-        ("immutable",),
-        (),
-        ("capacity",),
-        parameterised=True,
-        promise="the eviction policy of a full slot",
-    ),
-    PropertyInfo(
-        "replicated",
-        None,
-        (),
-        ("persistent",),
-        parameterised=True,
-        promise="the number of stored copies",
-    ),
-    PropertyInfo("encrypted", promise="data is encrypted at rest"),
-    PropertyInfo("sampled", promise="reads may be sampled"),
-    PropertyInfo("max_key_bytes", promise="maximum key size, for the memory budget"),
-    PropertyInfo("max_value_bytes", promise="maximum value size, for the memory budget"),
-    PropertyInfo("max_element_bytes", promise="maximum log entry size, for the memory budget"),
-    PropertyInfo("max_instances", promise="maximum number of state machine instances"),
+    PropertyInfo("persistent", DURABILITY, ("ephemeral",)),
+    PropertyInfo("ephemeral", DURABILITY, ("persistent", "retain")),
+    PropertyInfo("consistent", CONSISTENCY, ("eventual", "local")),
+    PropertyInfo("eventual", CONSISTENCY, ("consistent", "local")),
+    PropertyInfo("local", CONSISTENCY, ("consistent", "eventual")),
+    PropertyInfo("immutable", MUTABILITY, ("evict", "versioned"), ("consistent",)),
+    PropertyInfo("versioned", MUTABILITY, ("immutable",)),
+    PropertyInfo("ttl", parameterised=True),
+    PropertyInfo("retain", None, ("ephemeral",), ("persistent",), parameterised=True),
+    PropertyInfo("capacity", parameterised=True),
+    PropertyInfo("evict", None, ("immutable",), (), ("capacity",), parameterised=True),
+    PropertyInfo("replicated", None, (), ("persistent",), parameterised=True),
+    PropertyInfo("encrypted"),
+    PropertyInfo("sampled"),
+    PropertyInfo("max_key_bytes"),
+    PropertyInfo("max_value_bytes"),
+    PropertyInfo("max_element_bytes"),
+    PropertyInfo("max_instances"),
 )
 
 
 ADDED: tuple[PropertyInfo, ...] = (
-    PropertyInfo("public", promise="needs no row policy"),
-    PropertyInfo("private", promise="only its own cell uses it"),
-    PropertyInfo(INDEXED, parameterised=True, promise="indexes the rows by these fields"),
-    PropertyInfo(UNIQUE, parameterised=True, promise="these fields are unique across rows"),
-    PropertyInfo(REFERENCES, parameterised=True, promise="a field holds a key of another slot"),
-    PropertyInfo(
-        "expire_existing", parameterised=True, promise="confirms this `ttl` for the stored rows"
-    ),
-    PropertyInfo(REFERENCE, promise="every database holds all rows"),
+    PropertyInfo("public"),
+    PropertyInfo("private"),
+    PropertyInfo(INDEXED, parameterised=True),
+    PropertyInfo(UNIQUE, parameterised=True),
+    PropertyInfo(REFERENCES, parameterised=True),
+    PropertyInfo("expire_existing", parameterised=True),
+    PropertyInfo(REFERENCE),
 )
 """Properties added after the first release, whose names existing programs may already use.
 
-They are never suggested for a misspelling and are not in the list of registered properties.
+A word that resembles one is not the error E105, and they are not listed as registered properties.
 """
-
-OF_TENANT: tuple[PropertyInfo, ...] = (
-    PropertyInfo(
-        n.TENANT, parameterised=True, promise="each row belongs to the tenant in this field"
-    ),
-    PropertyInfo(NO_TENANT, promise="its rows belong to no tenant"),
-)
-"""Properties that only a program with a tenant has. Loading checks them."""
 
 
 @dataclass(frozen=True)
@@ -185,17 +132,7 @@ def _defined(cell: n.Cell) -> PropertyInfo:
         tuple(rules.get("contradicts", ())),
         tuple(rules.get("implies", ())),
         tuple(rules.get("requires", ())),
-        promise=first_promise(cell) or "",
     )
-
-
-def first_promise(cell: n.Cell) -> str | None:
-    """Return the first descriptive promise in a cell's faces, or None."""
-    for face in sections(cell, n.Face):
-        for declaration in face.declarations:
-            if isinstance(declaration, n.Promise) and isinstance(declaration.value, n.Str):
-                return declaration.value.value
-    return None
 
 
 def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
@@ -229,9 +166,15 @@ def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
                 f"unknown property '{prop.name}' on '{slot.name}'"
                 " (not defined in any loaded cell property)",
                 prop.span,
-                fix=f"remove `{prop.name}` from slot '{slot.name}', or define it:"
-                f" `cell property {prop.name} {{ … }}`",
+                fix=_unknown_property_fix(prop.name, slot),
             )
+
+
+def _unknown_property_fix(name: str, slot: n.Slot) -> str:
+    known = annotations_of(Target.SLOT)
+    if near := misspelt(name, known):
+        return f"write `{known[near].example}`"
+    return f"remove `{name}` from slot '{slot.name}', or define it: `cell property {name} {{ … }}`"
 
 
 def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnostic:

@@ -12,6 +12,12 @@ from somart.core.values.scalars import SPELLINGS
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.annotations import (
+    Target,
+    annotation_fix,
+    annotations_of,
+    meanings_of,
+)
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.constant_defaults import is_literal
@@ -24,14 +30,14 @@ from .wire_options import check_wire_options
 
 _SIZED = ("String", "Bytes", "List", "Map")
 _NUMBERS = tuple(name for name, scalar in SPELLINGS.items() if scalar.is_number)
-_CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...], str]] = {
-    **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,), "(80)")),
-    **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration), "(0)")),
-    "pattern": (("String",), (n.Str,), '("^[a-z]+$")'),
-    "max_size": ((FILE,), (n.Str,), '("5MB")'),
-    "email": (("String",), (), ""),
+_CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...]]] = {
+    **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,))),
+    **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration))),
+    "pattern": (("String",), (n.Str,)),
+    "max_size": ((FILE,), (n.Str,)),
+    "email": (("String",), ()),
 }
-"""For each constraint: the types that it applies to, the kinds of its argument, and an example."""
+"""For each constraint: the types that it applies to, and the kinds of its argument."""
 
 
 def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
@@ -117,17 +123,16 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
     """Return the message and the fix for an invalid constraint."""
     name = constraint.name
     if name in (*OF_FIELDS, *OF_PARAMETERS):
-        places = []
-        if name in OF_FIELDS:
-            places.append("a field")
-        if name in OF_PARAMETERS:
-            places.append("a route's parameter")
+        targets = (Target.FIELD, Target.PARAMETER)
+        places = [target.value for target in targets if name in annotations_of(target)]
         return f"`{name}` has no effect here", f"put it after the type of {' or '.join(places)}"
     if name not in _CONSTRAINTS:
         near = nearest(name, (*_CONSTRAINTS, *OF_FIELDS, *OF_PARAMETERS)) if len(name) > 3 else None
         fix = f"write `{near}`" if near else f"use one of {', '.join(_CONSTRAINTS)}"
+        if meanings_of(name):
+            fix = annotation_fix(name, Target.VALUE)
         return f"unknown constraint '{name}'", fix
-    types, kinds, example = _CONSTRAINTS[name]
+    types, kinds = _CONSTRAINTS[name]
     if name == "max_size":
         return _size_problem(program, constraint, ref)
     if ref.name not in types:
@@ -137,7 +142,8 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
     is_unknown_constant = isinstance(value, n.Str) and value.value and not value.parts
     fits = isinstance(value, kinds) if kinds else value is None
     if not fits or is_negative_length or is_unknown_constant:
-        return f"invalid argument of `{name}`", f"write it like `{name}{example}`"
+        example = annotations_of(Target.VALUE)[name].example
+        return f"invalid argument of `{name}`", f"write it like `{example}`"
     if isinstance(value, n.Str):
         return _pattern_problem(value.value)
     for other in ref.constraints:

@@ -7,16 +7,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from somart.core.model.stored_types import NO_OPTIONS, WireOptions
 
 from ...frontend import nodes as n
-from ...frontend.base.spelling import nearest
+from ...frontend.catalogue.annotations import (
+    Target,
+    annotation_fix,
+    annotations_of,
+)
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.expansion.wire_notes import CAMEL_CASE, IGNORE_UNKNOWN, OMIT_NULL, OTHER, TAG
+from ...frontend.expansion.wire_notes import OTHER
 from ...frontend.program import Program
 from ...resolve.annotations.wire_options import wire_options
 from ..context import error
-
-_OF_RECORDS = {word: word for word in (IGNORE_UNKNOWN, CAMEL_CASE, OMIT_NULL)}
-_OF_SUMS = _OF_RECORDS | {TAG: 'tag("type")', OTHER: "other(Unknown)"}
-"""An example of each option."""
 
 
 def check_wire_options(program: Program) -> Iterator[Diagnostic]:
@@ -46,17 +46,18 @@ def _invalid(message: str, node: n.Node, fix: str) -> Diagnostic:
 
 def _annotations(program: Program, cell: n.Cell) -> Iterator[Diagnostic]:
     variants = program.sums.get(cell.name, {})
-    known, seen = _OF_SUMS if variants else _OF_RECORDS, set()
+    target = Target.SUM if variants else Target.RECORD
+    known = {name: info.example for name, info in annotations_of(target).items()}
+    seen = set()
     for note in cell.annotations:
         word = note.word
         if word not in known:
-            near = nearest(word, known)
-            fix = f"write `{known[near]}`" if near else f"use one of {', '.join(known.values())}"
+            fix = annotation_fix(word, target)
             yield _invalid(f"unknown option '{word}' of type '{cell.name}'", note, fix)
         elif not program.has.exact_formats:
             fix = 'set `edition = "2028"` in soma.toml'
             yield _invalid(f"`{word}` needs edition 2028", note, fix)
-        elif len(note.names) != (word not in _OF_RECORDS) or not all(note.names) or word in seen:
+        elif len(note.names) != ("(" in known[word]) or not all(note.names) or word in seen:
             yield _invalid(f"invalid use of `{word}`", note, f"write it once, like `{known[word]}`")
         elif word == OTHER and note.names[0] not in variants:
             message = f"'{cell.name}' has no variant '{note.names[0]}'"

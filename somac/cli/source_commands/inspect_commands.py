@@ -45,32 +45,15 @@ def show_properties() -> int:
 
 
 def explain_code(code: str, as_json: bool = False) -> int:
-    """Run `soma explain` on a diagnostic (`E012`), builtin (`split`) or line (`app.cell:41`)."""
-    from ...check.codes import CODES
-    from ...frontend.base.spelling import nearest
-    from ...reference.entries import entries
-    from ...reference.page import format_entry
-
+    """Run `soma explain` on a diagnostic (`E012`), a line (`app.cell:41`), a name or a topic."""
     if (location := _LOCATION.fullmatch(code)) is not None:
         return _explain_reads(location["path"], location["line"], as_json)
     if as_json:
         print_error("--json applies to a file or a line, such as app.cell:41")
         return 1
-    info = CODES.get(code.upper())
-    if info is None and code in entries():
-        print_stdout(format_entry(entries()[code]))
-        return 0
-    if info is None:
-        like = nearest(code.upper(), CODES) or nearest(code, entries())
-        what = "diagnostic" if code[-1:].isdigit() else "builtin"
-        print_error(f"unknown {what} '{code}'" + (f" (did you mean '{like}'?)" if like else ""))
-        return 1
-    print_stdout(f"{info.code}: {info.title}\n\n{info.explanation}")
-    for title, example in (("Wrong", info.wrong), ("Right", info.right)):
-        if example:
-            body = "\n".join(f"    {line}".rstrip() for line in example.strip("\n").split("\n"))
-            print_stdout(f"\n{title}:\n\n{body}")
-    return 0
+    from .explain import explain_word
+
+    return explain_word(code)
 
 
 def _explain_reads(path: str, line: str | None, as_json: bool) -> int:

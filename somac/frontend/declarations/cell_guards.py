@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from .. import nodes as n
+from ..catalogue.annotations import Target, annotation_fix, annotations_of
 from ..diagnostics import Diagnostic, Severity
 from ..program import LIVE_KINDS, Program, sections
 from ..syntax.printer import is_name, quoted
@@ -15,7 +16,7 @@ MAIN = n.Annotation("main", ())
 """Marks the cell that gets the names without a prefix, whatever the order of the cells."""
 
 _TAKES_NAMES = {"user": False, "public": False, "role": True, "signed": True}
-_HOOKS = frozenset(("error_handler", "authenticate", "login", "first_login"))
+_HOOKS = frozenset(annotations_of(Target.HOOK))
 """The annotations of the handlers that the runtime calls, and no client."""
 
 
@@ -24,12 +25,8 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
     annotated = [cell for cell in program.all_cells if cell.annotations and cell.kind != "type"]
     if not annotated:
         return program, []
-    fix = (
-        "a top-level cell takes `prefix: …`, `tag: …`, `user`, `role(…)`, `signed(…)`, `public`,"
-        " `rate_limit(…)`, `header(…)`, `main`, `exported_as(…)` or `local`"
-    )
     errors = [
-        Diagnostic("E400", Severity.ERROR, f"invalid option of '{cell.name}'", note.span, fix=fix)
+        _invalid_option(note, cell, program)
         for cell in annotated
         for note in cell.annotations
         if not _is_valid(note, cell, program)
@@ -50,6 +47,17 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
         return replace(cell, sections=tuple(updated))
 
     return program.with_cells(tuple(map(guarded, program.cells))), errors
+
+
+def _invalid_option(note: n.Annotation, cell: n.Cell, program: Program) -> Diagnostic:
+    if cell not in program.live:
+        fix = "remove it, or put it on a top-level cell"
+    elif note.word in (MAIN.word, "exported_as") and not program.has.file_scopes:
+        fix = 'set `edition = "2028"` in soma.toml'
+    else:
+        fix = annotation_fix(note.word, Target.CELL)
+    message = f"invalid option of '{cell.name}'"
+    return Diagnostic("E400", Severity.ERROR, message, note.span, fix=fix)
 
 
 def _rules(cell: n.Cell) -> tuple[n.Annotation, ...]:

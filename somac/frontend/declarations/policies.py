@@ -12,6 +12,7 @@ from functools import partial
 from .. import nodes as n
 from ..ast_walk import rewrite
 from ..base.spelling import nearest
+from ..catalogue.annotations import Target, annotation_fix, annotations_of
 from ..diagnostics import Diagnostic, Severity
 from ..program import REQUEST, Program, handlers_of, sections, slots_of
 from ..source import Span
@@ -24,7 +25,6 @@ EXCEPT_CASCADE = "except_cascade"
 """The annotation that accepts that a cascade deletes rows which the policy would protect."""
 ANY_CALLER = "any_caller"
 """The annotation that accepts a lookup whose result is the same for all callers."""
-_MARKS = (READ, "write", *WRITES, "public", "proved", EXCEPT_CASCADE, ANY_CALLER)
 
 
 def operations_of(policy: n.Policy) -> tuple[str, ...]:
@@ -64,8 +64,9 @@ def _problems(
     program: Program, cell: n.Cell, policy: n.Policy, rows: n.ForRows
 ) -> Iterator[tuple[n.Node, str, str]]:
     first, slots = rows.ranges[0], slots_of(cell)
-    for mark in (one for one in policy.annotations if one not in _MARKS):
-        yield policy, f"unknown annotation '{mark}'", f"write one of {', '.join(_MARKS)}"
+    for mark in policy.annotations:
+        if mark not in annotations_of(Target.POLICY):
+            yield policy, f"unknown annotation '{mark}'", annotation_fix(mark, Target.POLICY)
     for other in rows.ranges[1:]:
         yield other, "it ranges over more than one slot", "look the row up: `slot[key]`"
     if rows.guard is not None:

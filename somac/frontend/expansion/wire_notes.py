@@ -12,6 +12,7 @@ from somart.core.model.parameter_sources import BODY, COOKIE, HEADER, QUERY
 
 from .. import nodes as n
 from ..ast_walk import walk
+from ..catalogue.annotations import Target, annotations_of
 from ..diagnostics import Diagnostic, Severity
 from ..program import Program
 
@@ -19,7 +20,8 @@ WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case",
 TAG, OTHER = "tag", "other"
 NOT_SECRET = "not_secret"
 SOURCES = (QUERY, HEADER, COOKIE, BODY)
-OF_FIELDS, OF_PARAMETERS = (WIRE, OMIT_NULL, NOT_SECRET), (WIRE, *SOURCES)
+OF_FIELDS = tuple(annotations_of(Target.FIELD))
+OF_PARAMETERS = tuple(annotations_of(Target.PARAMETER))
 FILE = "File"
 PATCHED = "patched"
 """The note with the record that a field had before `Patch` made it a patch too."""

@@ -7,6 +7,10 @@ from collections.abc import Iterator
 from somart.core.base.byte_sizes import bytes_of
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.annotations import (
+    Target,
+    annotations_of,
+)
 from ...frontend.declarations.cell_guards import MAIN, RATE_LIMIT
 from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_kind
 from ...frontend.program import Program, handlers_of
@@ -50,7 +54,7 @@ def tag_of(cell: n.Cell, handler: n.Handler) -> str:
 def is_route_annotation(note: str, handler: n.Handler) -> bool:
     """Return whether one of `handler.annotations` is a route or belongs to one."""
     word = note.partition("(")[0]
-    is_option = word in (STATUS, EMBED, FORM, TAG, MAX_BODY) and bool(handler.routes)
+    is_option = word in annotations_of(Target.ROUTE) and bool(handler.routes)
     is_limit = note.startswith(f"{RATE_LIMIT}(")
     is_flag = note in (ERROR_HANDLER, COMMIT_ON_ERROR) or (note == EFFECTS and has_effects(handler))
     return '"' in word or is_flag or is_option or is_limit

@@ -148,6 +148,7 @@ def test_an_installed_soma_builds_and_serves_an_example(
     clone.mkdir()
     for name in ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE"):
         (shutil.copytree if (ROOT / name).is_dir() else shutil.copy)(ROOT / name, clone / name)
+    shutil.copytree(ROOT / "docs", clone / "docs", symlinks=True)
     shutil.copy(ROOT / ".gitignore", clone)
     pins: list[str | Path] = []
     if origin == "lowest versions":
@@ -169,6 +170,7 @@ def test_an_installed_soma_builds_and_serves_an_example(
     soma, python = tmp_path / "compiler" / "bin" / "soma", tmp_path / "service" / "bin" / "python"
     run(*installing(soma.with_name("python")), *pins, source, cwd=tmp_path)
     shutil.rmtree(clone)
+    assert "# Rate limits" in run(soma, "explain", "rate_limit", cwd=tmp_path)
 
     shutil.copytree(ROOT / "examples" / "chat", project)
     (project / "static" / ".well-known").mkdir(parents=True)

@@ -14,6 +14,17 @@ from somac.lsp.completion import complete_at
         ('cell A {\n  on f(id: Int) [GET "/f", status(201), ra', "rate_limit", "header"),
         ("cell A [user, ", "header", "effects"),
         ("cell A {\n  on f(id: Int [", "ge", "effects"),
+        ("cell A {\n  on f(id: Int [ge(0)], text: String [", "body", "omit_null"),
+        ("cell A {\n  on f(\n    id: Int,\n  ) [\n    user,\n    ", "bounded", "ge"),
+        ("cell A {\n  memory { s: Map<Int, Int> [ttl(1h), ", "persistent", "ge"),
+        ("cell A {\n  memory { s: Map<Int, Int [", "ge", "persistent"),
+        ("cell A {\n  on f() { later g(1) [row s[1], ", "tries", "user"),
+        ("cell A {\n  workflow w(id: String) [", "keep", "user"),
+        ('cell A {\n  policy "own" [', "delete", "enforced"),
+        ("cell type T [", "camel_case", "user"),
+        ("cell type T { photo: File [", "max_size", "body"),
+        ("setting KEY: String [", "secret", "body"),
+        ("cell A {\n  on f(id: Int) { let xs = [", "id", "user"),
     ],
 )
 def test_annotations_are_offered_where_they_apply(text, offered, absent):

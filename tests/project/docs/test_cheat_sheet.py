@@ -107,6 +107,17 @@ def test_the_routes_that_the_page_does_not_test(
     assert "3 passed" in capsys.readouterr().out
 
 
+def test_the_error_handler_changes_only_the_status_of_invalid_input(soma_on) -> None:
+    [handler] = re.findall(r"`(on \w+\(.*\[error_handler\].*)`", PAGE)
+    program = f"""cell A {{ {handler} on f(n: Int) [GET "/"] {{ n }} }}
+    test "statuses" {{
+        assert send_request("GET", "/?n=x").status == 400
+        assert send_request("GET", "/missing").status == 404
+    }}"""
+    assert soma_on(program, "check", "--strict").code == 0
+    assert "1 passed" in soma_on(program, "test").out
+
+
 def test_the_listed_builtins_are_current() -> None:
     listed = {name for _, names in table("Common builtins") for name in names.split()}
     assert listed <= {name for name, entry in entries().items() if not entry.is_deprecated}
@@ -115,7 +126,7 @@ def test_the_listed_builtins_are_current() -> None:
 def test_the_command_prints_the_page_of_the_manual(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["language"]) == 0
     assert capsys.readouterr().out == PAGE
-    assert not LINK.findall(PAGE)  # the other pages are not installed
+    assert not LINK.findall(PAGE)  # it is printed unchanged
 
 
 @pytest.mark.parametrize(
@@ -131,6 +142,7 @@ def test_a_new_project_points_to_the_page(
     assert run_command(command.split()) == 0
     for name in ("README.md", "AGENTS.md"):
         assert "`soma language`" in Path("shop", name).read_text("utf-8")
+        assert "`soma explain WORD`" in Path("shop", name).read_text("utf-8")
 
 
 def test_init_keeps_an_existing_readme(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

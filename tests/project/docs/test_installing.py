@@ -16,7 +16,7 @@ from tests.support.paths import ROOT
 PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
 PIP_SECONDS = 400
 HIDDEN = ("VIRTUAL_ENV", "PYTHONPATH")
-CLONED = ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE")
+CLONED = ("somac", "somart", "templates", "docs", "pyproject.toml", "README.md", "LICENSE")
 
 
 def blocks(page: Path) -> dict[str, Fence]:
@@ -70,7 +70,8 @@ def install(installer: str, tmp_path: Path) -> dict[str, str]:
         [
             "bash",
             "-ec",
-            f"{blocks(PAGE)[installer].body}\ncd / && command -v soma && soma explain split",
+            f"{blocks(PAGE)[installer].body}\ncd / && command -v soma && soma explain split"
+            " && soma explain rate_limit",
         ],
         cwd=tmp_path,
         env=environment,
@@ -81,4 +82,5 @@ def install(installer: str, tmp_path: Path) -> dict[str, str]:
     assert done.returncode == 0, done.stdout + done.stderr
     assert f"{tmp_path}" in done.stdout
     assert "split(text: String" in done.stdout
+    assert "# Rate limits" in done.stdout
     return environment

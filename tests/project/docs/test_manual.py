@@ -161,6 +161,7 @@ def test_a_reference_page_has_at_most_five_traps() -> None:
 
 
 WITHOUT_OPENING_EXAMPLE = {
+    "annotations.md": "it is a generated list of links",
     "benchmarks.md": "its commands take many minutes, and their results vary",
     "builtins.md": "it is generated, and test_builtins.py runs the example of each entry",
     "cheat-sheet.md": "the whole page is one project, which its last commands test",

@@ -1,0 +1,169 @@
+"""`soma explain` prints the right section for each name of the language, with links that work."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import pytest
+
+from somac import manifest
+from somac.cli.source_commands.explain import explain_word
+from somac.frontend.catalogue.annotations import ANNOTATIONS, meanings_of
+from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE
+from somac.frontend.syntax.lexer import CONTEXTUAL_KEYWORDS, HARD_KEYWORDS
+from somac.lsp.completion import SECTIONS, STATEMENTS, TYPES
+from somac.reference.annotations_page import annotations_page
+from somac.reference.entries import entries
+from somac.reference.lookup import find_sections, keyword_addresses
+from somac.reference.manual import pages, section_at, with_commands
+from tests.support.commands import call_soma
+from tests.support.paths import ROOT
+
+GRAMMAR = (ROOT / "somac" / "frontend" / "grammar.peg").read_text("utf-8")
+KEYWORDS = {
+    *re.findall(r"""^[A-Z_]+ += ~r["']([a-z][a-z_]+)""", GRAMMAR, re.MULTILINE),
+    *HARD_KEYWORDS,
+    *CONTEXTUAL_KEYWORDS,
+    *SECTIONS,
+    *STATEMENTS,
+}
+TOPICS = {"catch", "comments", "regex", "transaction"}
+"""The words of keywords.toml that are not code."""
+NOT_KEYS = {"declared", "etcd", "intervals", "proxies"}
+"""The fields of the manifest whose keys have other names."""
+SETTINGS = {
+    "serve": manifest.ServeSection,
+    "auth": manifest.AuthSection,
+    "auth.jwt": manifest.JwtSection,
+    "auth.oidc": manifest.OidcSection,
+    "auth.login": manifest.LoginSection,
+    "webhooks": manifest.WebhookSection,
+    "history": manifest.HistorySection,
+    "python": manifest.PythonSection,
+    "package": manifest.PackageSection,
+    "cluster": manifest.ClusterSection,
+}
+
+
+@pytest.fixture
+def explain(capsys):
+    def output(query: str) -> str:
+        assert explain_word(query) == 0, query
+        return capsys.readouterr().out
+
+    return output
+
+
+def shows(address: str, word: str) -> bool:
+    """Return whether a section has the word as code, or anywhere if it is no keyword."""
+    section = section_at(address)
+    assert section, f"the manual has no {address}"
+    if word in TOPICS or not word.islower():
+        return word in section.text
+    code = " ".join(re.findall(r"```.*?```|`.*?`|\n    [^\n]*", section.text, re.DOTALL))
+    return bool(re.search(rf"(?<!\w){re.escape(word)}(?!\w)", code))
+
+
+@pytest.mark.slow
+def test_every_keyword_and_type_has_a_section_that_shows_it(explain):
+    words = {*KEYWORDS, *TYPES, *filter(str.isidentifier, IN_TESTS), *keyword_addresses()}
+    addresses = {info.name: info.section for info in reversed(ANNOTATIONS)} | keyword_addresses()
+    assert words - addresses.keys() - entries().keys() == set()
+    words &= addresses.keys()
+    assert {word for word in words if not shows(addresses[word], word)} == set()
+    for word in words:
+        heading = f"# {section_at(addresses[word]).title}\n"
+        assert (addresses[word] if word in entries() else heading) in explain(word)
+
+
+def test_every_builtin_has_its_entry(explain):
+    for name, builtin in (NATIVE | BUILTINS).items():
+        is_in_use = builtin.supported or meanings_of(name)
+        assert (f"{name}(" if is_in_use else "not implemented") in explain(name)
+
+
+@pytest.mark.slow
+def test_every_annotation_has_a_section_that_shows_it(explain):
+    assert [info.example for info in ANNOTATIONS if not shows(info.section, info.name)] == []
+    for info in ANNOTATIONS:
+        output = explain(info.name)
+        assert f"# {section_at(info.section).title}\n" in output or info.section in output
+
+
+@pytest.mark.slow
+def test_every_setting_is_found():
+    missing = []
+    for table, declaration in SETTINGS.items():
+        for key in declaration.__annotations__.keys() - NOT_KEYS:
+            sections = find_sections(f"{table}.{key}")
+            if not (sections and shows(sections[0].address, key)):
+                missing.append(f"{table}.{key}")
+    assert missing == []
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("fail", '`fail(404, "no such order")`'),
+        ("send_request", "`send_request(method, path, options)`"),
+        ("stub()", "`stub(target, result, …)`"),
+        ("File", "`file.content_type`"),
+        ("Patch<Draft>", "# Partial updates"),
+        ("[body]", "`[body]` on a route's parameter"),
+        ("timeout", "`[timeout(10s)]` on a Python handler"),
+        ("[serve] timeout", "`max_connections`"),
+        ("history.keep", "transitions retained"),
+        ("SOMA_ENV_FILE", "The file to read as `.env`"),
+        ("pause-jobs", "`--pause-jobs`"),
+        ("auth.jwt.secret", "# Issuing tokens"),
+        ("jobs", "`soma explain job-options#options`"),
+        ("paginate", "# Pagination"),
+        ("foreign key", "`set_null`"),
+        ("docs/reference/routes.md#responses", "| The handler returns |"),
+        ("manual", "`soma explain reference/routes`"),
+    ],
+)
+def test_a_query_finds_what_answers_it(query, expected):
+    assert expected in call_soma("explain", *query.split()).out
+
+
+@pytest.mark.parametrize("query", ["ratelimit", "NOPE", "routes#nothing", "", "(*["])
+def test_an_unknown_word_is_an_error_with_a_way_out(query):
+    result = call_soma("explain", query)
+    assert (result.code, result.out) == (1, "")
+    assert "soma explain manual" in result.err
+    assert ("'rate_limit'" in result.err) == (query == "ratelimit")
+
+
+@pytest.mark.slow
+def test_every_link_leads_somewhere(explain):
+    text = "\n".join(explain(page.address) for page in pages().values())
+    assert re.findall(r"\]\(\S*(?:\.md|#)\S*\)", text) == []
+    addresses = set(re.findall(r"\(`soma explain (\S+)`\)", text))
+    assert len(addresses) > len(pages())
+    for address in addresses:
+        assert find_sections(address)[:1] == [section_at(address)], address
+    for path in re.findall(r"`(\S+)` in Soma's repository", text):
+        assert (ROOT / path).exists()
+
+
+def test_code_that_resembles_a_link_is_unchanged():
+    code = "`fs[0](x)`\n```\nfs[0](x)\n```\n"
+    expected = code + "`[user]` (`soma explain routes#responses`)"
+    assert with_commands(code + "[`[user]`](#responses)", "routes") == expected
+
+
+def test_a_narrow_terminal_gets_wrapped_tables_that_omit_nothing(explain, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "40")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    output = re.sub(r"\x1b\[[\d;]*m", "", explain("Request"))
+    assert max(map(len, output.splitlines())) <= 40
+    assert "cookies" in output
+    assert "|---" not in output
+    assert "…" not in output
+
+
+def test_the_list_of_annotations_is_current():
+    """`python -m somac.reference` rewrites it."""
+    assert pages()["annotations"].file.read_text("utf-8") == annotations_page()
