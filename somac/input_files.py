@@ -5,29 +5,14 @@ This module does not import the compiler, so a cache can be validated without it
 
 from __future__ import annotations
 
-import hashlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from somart.core.base.source_digests import SOURCE_SUFFIX, digest_of
+
 Digests = dict[str, str | None]
 """Digests by path. None stands for a path that is missing or cannot be read."""
-
-_SUFFIX = ".cell"
-
-
-def digest_of(path: str | Path) -> str | None:
-    """Return the digest of a file's content, or of the names of a folder's source files."""
-    try:
-        if os.path.isdir(path):
-            names = b"\0".join(os.fsencode(file.name) for file in sources_in(Path(path)))
-            return f"folder {hashlib.sha256(names).hexdigest()}"
-        if not os.path.isfile(path):  # reading a pipe would consume it
-            return None
-        with open(path, "rb") as file:
-            return hashlib.file_digest(file, "sha256").hexdigest()
-    except OSError:
-        return None
 
 
 def changed_paths(digests: Digests) -> list[str]:
@@ -40,16 +25,11 @@ def access_path(program: str | Path) -> Path:
     return Path(program).with_suffix(".access.toml")
 
 
-def sources_in(folder: Path) -> list[Path]:
-    """Return the files that an import of `folder` loads, sorted by name."""
-    return sorted(filter(Path.is_file, folder.glob(f"*{_SUFFIX}")))
-
-
 def sources_below(root: Path) -> Iterator[Path]:
     """Yield the source files in and below `root`, except hidden files and installed packages."""
     for parent, folders, files in os.walk(root):
         folders[:] = [name for name in sorted(folders) if not _is_third_party(Path(parent, name))]
-        names = (name for name in sorted(files) if name.endswith(_SUFFIX) and name[0] != ".")
+        names = (name for name in sorted(files) if name.endswith(SOURCE_SUFFIX) and name[0] != ".")
         yield from filter(Path.is_file, (Path(parent, name) for name in names))
 
 

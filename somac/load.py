@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from somart.core.base.editions import behaviours_of
+from somart.core.base.source_digests import digest_of, sources_in
 from somart.core.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
 
 from .frontend import nodes as n
@@ -31,7 +32,7 @@ from .frontend.linking.module_names import needs_unique_names, with_unique_names
 from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.source import Source, Span
-from .input_files import Digests, digest_of, sources_in
+from .input_files import Digests
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 

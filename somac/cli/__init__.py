@@ -30,11 +30,13 @@ def main() -> None:
     from somart.operator_commands.terminal import prepare_streams
 
     from .base.process_setup import CliUsageError, exit_process, explain_failure
+    from .base.python_tools import following_tools
 
     gc.set_threshold(_GC_ALLOCATIONS)
     prepare_streams()
     try:
-        code = run_command(sys.argv[1:])
+        with following_tools():
+            code = run_command(sys.argv[1:])
     except KeyboardInterrupt:
         code = 130
     except CliUsageError:

@@ -28,6 +28,7 @@ from .options import (
     Anonymous,
     Claims,
     Connect,
+    CoverageFormat,
     Databases,
     DiscardRehearsal,
     File,
@@ -279,11 +280,19 @@ def test(
     watch: Annotated[
         bool, typer.Option("-w", "--watch", help="Rerun when a file changes.")
     ] = False,  # noqa: PT028
+    coverage: Annotated[
+        bool, typer.Option("--coverage", help="List the lines that no test has run.")
+    ] = False,  # noqa: PT028
+    coverage_report: Annotated[
+        list[CoverageFormat] | None, typer.Option(help="Also write this report of coverage.py.")
+    ] = None,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
     from .run_commands.run import CellTestOptions, test_program, watch_tests
 
-    tests = CellTestOptions(program_path(file), seed, only, junit)
+    reports = tuple(map(str, coverage_report or ()))
+    has_coverage = coverage or bool(reports)
+    tests = CellTestOptions(program_path(file), seed, only, junit, has_coverage, reports)
     _done(watch_tests(tests) if watch else test_program(tests))
 
 

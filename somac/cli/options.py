@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from enum import StrEnum
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
@@ -16,6 +17,15 @@ from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.parameters import Parameter, UsageError
 
 from .shell_completion import cell_files, programs_or_handlers
+
+
+class CoverageFormat(StrEnum):
+    """The reports that coverage.py can write."""
+
+    HTML = "html"
+    XML = "xml"
+    JSON = "json"
+    LCOV = "lcov"
 
 
 def declaration(parameter: Parameter) -> object:

@@ -127,7 +127,7 @@ def run_tests(
 
 def _location(program: ProgramSpec, cell: type[Cell], method: str) -> tuple[str, int]:
     code = getattr(cell, method).__code__
-    found = program.source_map.find(code.co_filename, code.co_firstlineno + 1)
+    found = program.source_map.find(code.co_filename, code.co_firstlineno)
     return ("", 0) if found is None else found[:2]
 
 

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import os
 import time
+from contextlib import suppress
+from importlib.util import cache_from_source
 from pathlib import Path
 
-from ...input_files import changed_paths, sources_in
+from somart.core.base.source_digests import sources_in
+
+from ...input_files import changed_paths
 from ...load import LoadResult
 from ...resolve.code.python_modules import own_files
 
@@ -39,7 +43,17 @@ class FileWatcher:
         """Sleep one interval, then return the names of the files changed since the last call."""
         time.sleep(POLL_SECONDS)
         before, self._times = self._times, self._read()
-        return ", ".join(str(file) for file, at in self._times.items() if at != before.get(file))
+        files = [file for file, at in self._times.items() if at != before.get(file)]
+        for file in files:
+            _remove_bytecode(file)
+        return ", ".join(map(str, files))
+
+
+def _remove_bytecode(file: Path) -> None:
+    """Python would reuse it after an edit that keeps the size and comes within the same second."""
+    if file.suffix == ".py":
+        with suppress(OSError):
+            os.remove(cache_from_source(str(file)))
 
 
 def _modified(path: Path) -> int:

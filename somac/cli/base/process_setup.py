@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import NoReturn
 
+from somart.core.base import debugging, process_exit
 from somart.operator_commands.terminal import BROKEN_PIPE, INTERRUPTED, broken_pipe_exit_code
 
 SIGNAL_POLL_SECONDS = 0.2
@@ -25,15 +26,16 @@ def exit_code(leaving: SystemExit) -> int:
 def exit_process(code: int) -> NoReturn:
     """Flush the output and exit the process, silently if the pipe is closed.
 
-    `os._exit` skips the interpreter's teardown, and is the only way to exit without waiting for an
-    interrupted program.
+    An interrupted program may still be running, so only `os._exit` abandons it at once.
     """
     try:
         sys.stdout.flush()
         sys.stderr.flush()
     except OSError:
-        code = code or BROKEN_PIPE
-    os._exit(code)
+        os._exit(code or BROKEN_PIPE)
+    if code == INTERRUPTED and not debugging.has_tool():
+        os._exit(code)
+    process_exit.exit_process(code)
 
 
 def with_deep_stack(work: Callable[[], int]) -> int:
@@ -59,10 +61,12 @@ def with_deep_stack(work: Callable[[], int]) -> int:
 
     sys.set_int_max_str_digits(0)
     thread = threading.Thread(target=body, name="soma", daemon=True)
+    # cProfile has one stack for all threads, so a wake-up would cut a handler's time short.
+    poll_seconds = None if debugging.has_profiler else SIGNAL_POLL_SECONDS
     start_deep(thread)
     try:
         while thread.is_alive():  # z3 leaves SIGINT set up so that it interrupts no endless wait
-            thread.join(SIGNAL_POLL_SECONDS)
+            thread.join(poll_seconds)
     except KeyboardInterrupt:
         return INTERRUPTED
     if failure:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+from somart.core.base.source_digests import digest_of
+
 from ...frontend.program import Program
-from ...input_files import access_path, digest_of
+from ...input_files import access_path
 from ...manifest import Manifest
 from ...resolve.code.effects import reads_files_or_variables
 from ...resolve.code.python_modules import own_files

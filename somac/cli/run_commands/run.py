@@ -19,10 +19,17 @@ from somart.operator_commands.terminal import INTERRUPTED
 
 from ...load import LoadResult
 from ...resolve.code.project_tests import with_test_files
+from ...resolve.code.python_modules import python_calls
 from ..base.process_setup import with_deep_stack
 from ..base.source_discovery import log_path_of
 from ..base.terminal import print_error, print_hint, print_stderr, progress
-from ..pipeline.compile_pipeline import compile_in_memory, read_runnable, runnable, unit_of
+from ..pipeline.compile_pipeline import (
+    compile_in_memory,
+    compile_modules,
+    read_runnable,
+    runnable,
+    unit_of,
+)
 from ..pipeline.module_cache import load_incrementally
 from ..source_commands.check import foreign_syntax_warnings
 
@@ -73,6 +80,19 @@ class CellTestOptions:
     seed: int | None = None
     only: str = ""
     junit: Path | None = None
+    has_coverage: bool = False
+    coverage_reports: tuple[str, ...] = ()
+
+    def arguments(self) -> list[str]:
+        """Return the arguments with which `soma test` has these options."""
+        arguments = [f"--coverage-report={name}" for name in self.coverage_reports]
+        if self.has_coverage:
+            arguments.append("--coverage")
+        if self.seed is not None:
+            arguments.append(f"--seed={self.seed}")
+        if self.junit is not None:
+            arguments.append(f"--junit={self.junit}")
+        return [*arguments, f"--filter={self.only}", "--", self.path]
 
 
 def test_program(tests: CellTestOptions) -> int:
@@ -88,7 +108,10 @@ def watch_tests(tests: CellTestOptions) -> int:
         main, also = with_test_files(tests.path)
         loaded = load_incrementally(main, also)
         files = FileWatcher(loaded)
-        code = with_deep_stack(partial(_test, tests, loaded))
+        if loaded.program is not None and any(python_calls(loaded.program)):
+            code = _test_in_new_process(tests)
+        else:
+            code = with_deep_stack(partial(_test, tests, loaded))
         gc.collect()  # frees the previous version while nobody is waiting
         try:
             while code != INTERRUPTED and not (changed := files.changed()):
@@ -100,6 +123,17 @@ def watch_tests(tests: CellTestOptions) -> int:
         if code == INTERRUPTED:
             return code
         print_stderr(f"\n{changed} changed")
+
+
+def _test_in_new_process(tests: CellTestOptions) -> int:
+    """Run the tests with freshly imported Python modules. Many cannot be imported twice."""
+    import subprocess
+
+    sys.stdout.flush()
+    try:
+        return subprocess.call([sys.executable, "-P", "-m", "somac", "test", *tests.arguments()])
+    except KeyboardInterrupt:
+        return INTERRUPTED
 
 
 def _run(
@@ -201,15 +235,24 @@ def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
 
 
 def _test(tests: CellTestOptions, loaded: LoadResult | None = None) -> int:
-    from somart.cell_tests.entry import run_tests
-    from somart.core.errors import SomaError
-
     main, also = with_test_files(tests.path)
     unit = runnable(unit_of(main, loaded or load_incrementally(main, also)))
     if unit is None:
         return 1
-    spec = compile_in_memory(unit)
     file = None if main == tests.path else Path(tests.path)
+    spec = compile_modules(unit).load(is_traced=tests.has_coverage)
+    run = partial(_run_tests, spec, tests, file)
+    if not tests.has_coverage:
+        return run()
+    from .coverage_report import with_coverage
+
+    return with_coverage(run, unit.program, also, tests.coverage_reports)
+
+
+def _run_tests(spec: ProgramSpec, tests: CellTestOptions, file: Path | None) -> int:
+    from somart.cell_tests.entry import run_tests
+    from somart.core.errors import SomaError
+
     try:
         result = run_tests(spec, sys.stdout, sys.stderr, tests.seed, tests.only, file)
     except SomaError as error:

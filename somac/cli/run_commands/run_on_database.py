@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager
 import trio
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.debugging import event_loop_clock
 from somart.core.context.call_context import PYTHON, call_scope
 from somart.core.errors import SomaError, ungrouped
 from somart.core.executor.app import App
@@ -32,7 +33,7 @@ def call_on_database(
                 return await _invoke(app, entry)
 
     try:
-        return trio.run(call)
+        return trio.run(call, clock=event_loop_clock())
     except ExceptionGroup as group:
         error = ungrouped(group)
         if not isinstance(error, SomaError):

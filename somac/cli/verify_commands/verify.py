@@ -15,9 +15,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.core.base.editions import behaviours_of
+from somart.core.base.source_digests import digest_of
 from somart.operator_commands.terminal import INTERRUPTED
 
-from ...input_files import access_path, digest_of
+from ...input_files import access_path
 from ..base.process_setup import with_deep_stack
 from ..base.source_discovery import importing_entry
 from ..base.terminal import print_error as report_error

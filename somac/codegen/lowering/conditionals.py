@@ -43,8 +43,8 @@ def _branches(
         with lowering.out.capture() as lines:
             lowering.expr(other.condition)
         if not lines:
-            lowering.out.span = other.condition.span
-            return deliver_if(lowering, other, dest, "elif") and ends
+            with lowering.out.at(other.condition.span):
+                return deliver_if(lowering, other, dest, "elif") and ends
     inner: Sequence[n.Stmt] = other.statements if isinstance(other, n.Block) else (other,)
     if not inner and dest.kind != "into":
         return lowering.deliver(UNIT, dest)
@@ -61,20 +61,22 @@ def if_value(lowering: Lowering, node: n.If) -> PyExpr:
         name = lowering.branch_target()
         _branches(lowering, condition, node, into(name))
         return PyExpr(name, kind, constant=True, pure=True)
-    with lowering.out.capture() as first:
+    then_span, other_span = branches[0].span, branches[1].span
+    with lowering.out.capture() as first, lowering.out.on_line_of(then_span):
         then = lowering.expr(branches[0])
-    with lowering.out.capture() as second:
+    with lowering.out.capture() as second, lowering.out.on_line_of(other_span):
         other = lowering.expr(branches[1])
     unit = any(v.kind == k.UNIT and not v.pure for v in (then, other))
     if not (first or second or unit):
-        text = f"{then.at(OR)} if {condition.at(OR)} else {other.text}"
-        return PyExpr(text, kind, LOOSE)
+        then_text = lowering.on_own_line(then.at(OR), then_span)
+        other_text = lowering.on_own_line(other.text, other_span)
+        return PyExpr(f"{then_text} if {condition.at(OR)} else {other_text}", kind, LOOSE)
     name = lowering.branch_target()
-    for head, lines, value in (
-        (f"if {condition.text}:", first, then),
-        ("else:", second, other),
+    for head, lines, value, span in (
+        (f"if {condition.text}:", first, then, then_span),
+        ("else:", second, other, other_span),
     ):
-        with lowering.out.suite(head):
+        with lowering.out.suite(head), lowering.out.on_line_of(span):
             lowering.out.replay(lines)
             lowering.deliver(value, into(name))
     return PyExpr(name, kind, constant=True, pure=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
-from somart.core.model.program_spec import KEY_METHOD
+from somart.core.model.program_spec import KEY_METHOD, REHEARSAL_METHOD
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -23,7 +23,7 @@ from ..python.code_writer import CodeWriter, Method
 from ..python.py_expr import PyExpr
 from ..python.stage_marks import unmarked
 from ..python.unused_variables import mark_unused
-from .rehearsals import REHEARSAL, RehearsedLoop
+from .rehearsals import RehearsedLoop
 
 _KEYS = "soma_keys"
 
@@ -84,7 +84,7 @@ class KeyMethods:
         waits = lowering.effects.of(routine, node.body).waits
         if not (waits and self._reads.is_rehearsed(routine.source, node)):
             return None
-        name = f"{REHEARSAL}{self._part_name(node)}{lowering.copy_name}"
+        name = f"{REHEARSAL_METHOD}{self._part_name(node)}{lowering.copy_name}"
         return RehearsedLoop(name, routine, lowering.function, node)
 
     def add_method(self, method: Method) -> None:

@@ -33,7 +33,7 @@ def lambda_value(lowering: Lowering, node: n.Lambda) -> PyExpr:
     loops, lowering.loops = lowering.loops, 0
     body = None if waits or defaults else _lambda_expression(lowering, node.body)
     if body is not None:
-        ex = PyExpr(f"{head}lambda {param}: {body.at(OR)})", k.LAMBDA)
+        ex = PyExpr(f"{head}lambda {param}: {body})", k.LAMBDA)
     else:
         name = lowering.routine.names.namers[outer].fresh("_step")
         typed = [f"{param}: Value", *(d.replace("=", ": Value = ", 1) for d in defaults)]
@@ -47,7 +47,8 @@ def lambda_value(lowering: Lowering, node: n.Lambda) -> PyExpr:
     return ex
 
 
-def _lambda_expression(lowering: Lowering, body: n.Expr | n.Block) -> PyExpr | None:
+def _lambda_expression(lowering: Lowering, body: n.Expr | n.Block) -> str | None:
+    is_block = isinstance(body, n.Block)
     if isinstance(body, n.Block):
         if len(body.statements) != 1:
             return None
@@ -59,7 +60,9 @@ def _lambda_expression(lowering: Lowering, body: n.Expr | n.Block) -> PyExpr | N
         return None
     with lowering.out.capture() as lines:
         ex = lowering.expr(body)
-    return None if lines or ex.level == AWAIT else ex
+    if lines or ex.level == AWAIT:
+        return None
+    return lowering.on_own_line(ex.at(OR), body.span) if is_block else ex.at(OR)
 
 
 def lambda_body(lowering: Lowering, body: n.Expr | n.Block, dest: Dest = RETURN) -> None:

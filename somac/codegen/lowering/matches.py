@@ -50,7 +50,8 @@ def deliver_match(lowering: Lowering, node: n.Match, dest: Dest) -> bool:
     arms = list(node.arms)
     if lowering.types.must_match(node):
         arms.append(_failing_arm(lowering, node, subject))
-    return _arms(lowering, arms, subject, dest, chained=False)
+    with lowering.out.on_line_of(node.span):
+        return _arms(lowering, arms, subject, dest, chained=False)
 
 
 def _failing_arm(lowering: Lowering, node: n.Match, subject: PyExpr) -> n.Arm:
@@ -76,7 +77,8 @@ def _arms(
     if not arms:
         return _no_arm(lowering, dest, chained)
     arm, rest = arms[0], arms[1:]
-    lowering.out.span = arm.span
+    if arm.guard is not None:  # an arm whose pattern is only tested must not count as executed
+        lowering.out.span = arm.span
     tests = [pattern_tests(lowering, p, subject.text, subject.kind) for p in arm.patterns]
     bound = [pattern_bindings(lowering, p, subject.text) for p in arm.patterns]
     if any(bound) and (len(arm.patterns) > 1 or arm.guard is not None):

@@ -20,7 +20,6 @@ from ..naming.routines import Routine
 from ..python.code_writer import CodeLine, Method
 from ..python.unused_variables import mark_unused
 
-REHEARSAL = "soma_rehearse_"
 _ITEMS = "soma_items"
 
 

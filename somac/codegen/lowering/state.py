@@ -129,7 +129,15 @@ class Lowering(ABC):
 
     def located(self, ex: PyExpr, span: Span) -> PyExpr:
         """Return an expression whose errors are reported at `span`, and not at its statement."""
+        if "(" not in ex.text:  # only a call can fail
+            return ex
         return ex._replace(text=marked(ex.text, span, self.routines.program.sources))
+
+    def on_own_line(self, code: str, span: Span) -> str:
+        """Keep the line of a branch that has become part of an expression, for Python's tools."""
+        if span.line == self.out.span.line:
+            return code
+        return marked(code, span, self.routines.program.sources)
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         """Emit code that sends a value to `dest`. Return True if that code diverges."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import NamedTuple
 
 from ...frontend.source import Span
@@ -47,11 +47,24 @@ class CodeWriter:
         """Write `head` and indent the lines of the `with` block. An empty body becomes `pass`."""
         self.add(head)
         start = len(self.lines)
+        span = self.span
         self.depth += 1
         yield
         if len(self.lines) == start:
             self.add("pass")
         self.depth -= 1
+        self.span = span  # what follows also runs if the body does not
+
+    @contextmanager
+    def at(self, span: Span) -> Iterator[None]:
+        """Give `span` to the lines written in the `with` block, and to none after it."""
+        outer, self.span = self.span, span
+        yield
+        self.span = outer
+
+    def on_line_of(self, span: Span) -> AbstractContextManager[None]:
+        """Like `at`, but keep the column of the current statement if `span` is on its line."""
+        return self.at(self.span if span.line == self.span.line else span)
 
     @contextmanager
     def capture(self) -> Iterator[list[CodeLine]]:

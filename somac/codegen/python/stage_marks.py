@@ -22,9 +22,8 @@ _MARK = re.compile(f"\1(\\d+) (\\d+) (\\d+)\2|{_END}")
 
 
 def marked(code: str, span: Span, sources: Sequence[Source]) -> str:
-    """Return an expression whose errors are located at `span`."""
-    # Only a call can fail, and the rules of soma.toml are in no source file.
-    if "(" not in code or span.source not in sources:
+    """Return an expression that the source map locates at `span`."""
+    if span.source not in sources:  # such as the rules of soma.toml
         return code
     return f"\1{sources.index(span.source)} {span.start} {span.end}\2{code}{_END}"
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import TYPE_CHECKING, Any, cast
 
 if TYPE_CHECKING:
     import ast
 
 
-def execute_module(module: ModuleType, python: str | ast.Module) -> None:
+def execute_module(module: ModuleType, python: str | ast.Module | CodeType) -> None:
     """Run a module's generated code. Never pass it a string from anywhere else."""
-    exec(compile(python, str(module.__file__), "exec"), vars(module))
+    if not isinstance(python, CodeType):
+        python = compile(python, str(module.__file__), "exec")
+    exec(python, vars(module))
 
 
 def generated_function(python: str, name: str, names: Mapping[str, Any]) -> Callable[..., Any]:

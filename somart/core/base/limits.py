@@ -497,6 +497,10 @@ PYTHON_MS = 60_000
 PYTHON_LOAD_SECONDS = 60.0
 """Timeout for the first import of a Python function's module, including its own imports."""
 
+EXIT_HOOK_SECONDS = 4.0
+"""Time for Python's threads and exit hooks at an exit, and again for the rest after one has been
+interrupted. Sentry flushes for 2 s, and Docker kills a container after 10."""
+
 PYTHON_THREADS = 64
 """Calls of one Python handler that run in threads concurrently; most of them are waiting. A
 function that never returns holds its thread forever.

@@ -10,6 +10,7 @@ import os
 import select
 import signal
 import sys
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -58,6 +59,14 @@ def allow_open_files(wanted: int) -> None:
         most = wanted if hard == _resource.RLIM_INFINITY else min(wanted, hard)
         with suppress(ValueError, OSError):  # macOS has a further limit in its kernel
             _resource.setrlimit(_resource.RLIMIT_NOFILE, (most, hard))
+
+
+def interrupt_main_thread() -> None:
+    """Send SIGINT to the main thread. On Windows, that does not end every blocking call."""
+    if hasattr(signal, "pthread_kill"):
+        signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
+    else:
+        signal.raise_signal(signal.SIGINT)
 
 
 def after_fork(in_child: Callable[[], object]) -> None:

@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary
 
 from ..backends.placement import has_counters, placements_of
 from ..backends.sqlite.engine import StandaloneEngine
-from ..base import limits
+from ..base import debugging, limits
 from ..base.loop_health import LoopHealth
 from ..base.startup_status import StartupStatus
 from ..context.call_context import CAUSE, PYTHON, CallContext, CallerIdentity, call_scope
@@ -495,10 +495,11 @@ class App:
         import trio
 
         owner: Cell = body.__self__  # type: ignore[attr-defined]
+        clock = debugging.event_loop_clock()
         if ended is None:
-            return trio.run(self.run, owner, is_async, body, args)
+            return trio.run(self.run, owner, is_async, body, args, clock=clock)
         self.engine.flush(ended[2])
-        return trio.run(self.finish, owner, ended)
+        return trio.run(self.finish, owner, ended, clock=clock)
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -689,6 +690,8 @@ class App:
 
     def enable_time_slicing(self, always: bool = False) -> None:
         """Keep the event loop running during long computations. This is not deterministic."""
+        if (debugging.has_debugger or debugging.has_profiler) and not always:
+            return  # the tool's own CPU time would restart handlers and move them between threads
         if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
             from .time_slicer import TimeSlicer
 

@@ -17,6 +17,7 @@ from typing import Any, Generic, TypeVar
 
 import trio
 
+from ..base.debugging import event_loop_clock
 from ..base.thread_stacks import start_deep
 from ..errors import UNAVAILABLE, UNKNOWN, SomaError, ungrouped
 
@@ -133,7 +134,7 @@ class LoopPortal(Generic[T]):
     def _run(self) -> None:
         failure: BaseException | None = None
         try:
-            trio.run(self._main)
+            trio.run(self._main, clock=event_loop_clock())
         except BaseException as error:
             failure = ungrouped(error)
         for call in list(self._calls):  # nothing else can complete them now

@@ -16,6 +16,7 @@ import trio
 from .. import parts
 from ..backends.sqlite.disk_health import is_disk_full
 from ..base import limits
+from ..base.debugging import event_loop_clock
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
 from ..base.system import allow_open_files, soft_limit
@@ -148,7 +149,8 @@ def serve_program(
         sys.setrecursionlimit(max(recursion_limit(), limit))
         try:
             with tuned_gc():
-                outcome.append(trio.run(_run_node, spec, options, stopper, log, worker))
+                node = partial(_run_node, spec, options, stopper, log, worker)
+                outcome.append(trio.run(node, clock=event_loop_clock()))
         except BaseException as error:
             failure.append(error)
         finally:

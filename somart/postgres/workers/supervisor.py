@@ -20,6 +20,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
+from ...core.base.process_exit import exit_process
 from ...core.http.servers.listener_drain import block_new_connections
 from ...core.node.backend_interface import StartupError, advertised_address
 from ...core.node.listeners import BACKLOG, listen, listen_for_metrics, websocket_port
@@ -266,7 +267,7 @@ class Supervisor:
         except BaseException:
             traceback.print_exc()
         finally:
-            os._exit(code)  # the rest of the stack is the supervisor's
+            exit_process(code)  # it must not return, since the callers are the supervisor's
 
     def _reap(self) -> None:
         """Handle the children that have exited. As process 1, that includes adopted ones."""

@@ -23,7 +23,7 @@ from inspect import isasyncgen, iscoroutine, isgenerator, signature
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
-from ...base import limits
+from ...base import limits, process_exit
 from ...base.exception_summary import message_of, summarize
 from ...errors import SomaError
 from ...validation.declared_types import ANYTHING
@@ -217,6 +217,7 @@ def load(folder: str, target: str) -> Callable[..., Any]:
     name, _, path = target.partition(":")
     if folder not in sys.path:
         sys.path.insert(0, folder)
+    process_exit.has_user_code = True
     found: Any = importlib.import_module(name)
     _check_module_origin(folder, name, getattr(found, "__file__", None))
     for part in path.split("."):

@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from typing import Any
@@ -106,6 +107,17 @@ class PythonWorker:
         """Return the size of the process in RAM, or None on a system without `/proc`."""
         return system.resident_bytes(self._process.pid)
 
+    def request_exit(self) -> None:
+        """Make an idle worker end by itself, so that it runs its exit hooks."""
+        with suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)
+
+    def wait_for_exit(self, deadline: float) -> None:
+        """Block until the process has ended, or until `time.monotonic` reaches `deadline`."""
+        with suppress(OSError):
+            self._socket.settimeout(max(0.0, deadline - time.monotonic()))
+            self._socket.recv(1)
+
     def kill(self, then: Callable[[], object]) -> None:
         """Kill the process group without waiting. Another thread calls `then` once it has died.
 
@@ -170,7 +182,12 @@ class WorkerPool:
         return True
 
     def close(self) -> None:
-        """Kill all workers."""
+        """Give the idle workers time to exit, and kill whatever is left."""
+        deadline = time.monotonic() + limits.EXIT_HOOK_SECONDS
+        for worker in self._idle:
+            worker.request_exit()
+        for worker in self._idle:
+            worker.wait_for_exit(deadline)
         for worker in (*self._idle, *self._busy):
             worker.kill(lambda: None)
         self._idle.clear()

@@ -58,7 +58,11 @@ def main(channel: int, lifeline: int) -> None:
     os.set_inheritable(channel, False)
     # A forked child that kept the socket open would hide this process's death from the node.
     os.register_at_fork(after_in_child=partial(os.dup2, 0, channel, inheritable=False))
-    with open(channel, "rb", closefd=False) as requests, open(channel, "wb") as responses:
+    # The socket stays open during the exit hooks, because the node waits for it to close.
+    with (
+        open(channel, "rb", closefd=False) as requests,
+        open(channel, "wb", closefd=False) as responses,
+    ):
         for request in requests:
             _serve(request, requests, responses)
 

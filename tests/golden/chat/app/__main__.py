@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import sys
 
+from ._somart.core.base.process_exit import exit_with_hooks
 from ._somart.core.node import main as run_node
 from .program import PROGRAM
 
 
 def main() -> None:
     """Run a node until it is stopped. This is the console script's entry point."""
-    sys.exit(run_node(PROGRAM, sys.argv[1:], built=True))
+    exit_with_hooks(run_node(PROGRAM, sys.argv[1:], built=True))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,92 @@
+"""Detects the debugger, profiler or tracer that has started this process, and cooperates with it.
+
+A program runs in threads of its own, whereas pdb follows only the main thread, and so does
+cProfile before Python 3.12. See design/tooling.md.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+from somart.core.base import debugging
+
+if TYPE_CHECKING:
+    from bdb import Bdb
+
+_VARIABLE = "SOMA_DEBUG"
+_DEBUGGER_ID, _COVERAGE_ID, _PROFILER_ID = range(3)  # of `sys.monitoring`
+
+
+def following_tools() -> AbstractContextManager[None]:
+    """Note the tools in `debugging`, and return the context in which they follow new threads."""
+    debugger = _pdb()
+    profiler = sys.getprofile()
+    is_requested = os.environ.get(_VARIABLE, "") not in ("", "0")
+    has_debugger = debugger is not None or "pydevd" in sys.modules or _is_monitored(_DEBUGGER_ID)
+    debugging.has_debugger = is_requested or has_debugger
+    debugging.has_profiler = profiler is not None or _is_monitored(_PROFILER_ID)
+    debugging.has_tracer = sys.gettrace() is not None or _is_monitored(_COVERAGE_ID)
+    if enable := getattr(profiler, "enable", None):
+        threading.setprofile(lambda *_: enable())
+    return nullcontext() if debugger is None else _debugging_threads(debugger)
+
+
+def _is_monitored(tool: int) -> bool:
+    monitoring = getattr(sys, "monitoring", None)
+    return monitoring is not None and monitoring.get_tool(tool) is not None
+
+
+def _pdb() -> Bdb | None:
+    """Return the debugger of `python -m pdb`, or of a tool that is derived from it."""
+    if "bdb" not in sys.modules:
+        return None
+    from bdb import Bdb
+    from traceback import walk_stack
+
+    for frame, _ in walk_stack(sys._getframe()):
+        if frame.f_code is Bdb.run.__code__:
+            debugger: Bdb = frame.f_locals["self"]
+            return debugger
+    return None
+
+
+@contextmanager
+def _debugging_threads(debugger: Bdb) -> Iterator[None]:
+    """Let pdb trace the user's code in all threads. A `step` would else stop in the runtime."""
+    import sysconfig
+
+    import somac
+    import somart
+
+    folders = [*map(sysconfig.get_path, ("stdlib", "purelib")), *somac.__path__, *somart.__path__]
+    libraries = ("<", *(folder + os.sep for folder in folders))
+    stop_here = debugger.stop_here
+
+    def is_of_interest(frame: FrameType) -> bool:
+        file = frame.f_code.co_filename
+        return not file.startswith(libraries) or file in debugger.breaks
+
+    def trace(frame: FrameType, event: str, argument: Any) -> Any:
+        return debugger.trace_dispatch(frame, event, argument) if is_of_interest(frame) else None
+
+    overrides = vars(debugger)
+    overrides["stop_here"] = lambda frame: is_of_interest(frame) and stop_here(frame)
+    overrides["set_quit"] = _quit
+    threading.settrace(trace)
+    sys.settrace(trace)
+    try:
+        yield
+    finally:
+        del overrides["stop_here"], overrides["set_quit"]  # pdb will offer to start again
+
+
+def _quit() -> None:
+    """End the process. pdb's own `quit` would only fail the current call, in its thread."""
+    sys.stdout.flush()
+    os._exit(1)

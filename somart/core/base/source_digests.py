@@ -1,0 +1,28 @@
+"""Digests of the files and folders that a program is compiled from."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from pathlib import Path
+
+SOURCE_SUFFIX = ".cell"
+
+
+def digest_of(path: str | Path) -> str | None:
+    """Return the digest of a file's content, or of the names of a folder's source files."""
+    try:
+        if os.path.isdir(path):
+            names = b"\0".join(os.fsencode(file.name) for file in sources_in(Path(path)))
+            return f"folder {hashlib.sha256(names).hexdigest()}"
+        if not os.path.isfile(path):  # reading a pipe would consume it
+            return None
+        with open(path, "rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    except OSError:
+        return None
+
+
+def sources_in(folder: Path) -> list[Path]:
+    """Return the files that an import of `folder` loads, sorted by name."""
+    return sorted(filter(Path.is_file, folder.glob(f"*{SOURCE_SUFFIX}")))
