@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from copy import copy
 from functools import cached_property
 
@@ -18,7 +18,15 @@ from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
-from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
+from .findings import (
+    INFERRED,
+    INVALID_LITERAL,
+    MISMATCH,
+    UNUSABLE_ARGUMENT,
+    Mismatch,
+    NodeFacts,
+    Trap,
+)
 from .model import Type
 from .rules.entity_ids import ENTITY_BODIES, id_types
 from .rules.generics import variables
@@ -164,6 +172,11 @@ class ProgramTypes:
         """The places whose meaning or validity depends on the edition, in source order."""
         found = (trap for traps in self.facts.traps.values() for trap in traps.values())
         return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
+
+    def has_invalid_operand(self, operands: Iterable[n.Node]) -> bool:
+        """Return whether a warning blames the program's text for one of these arguments."""
+        codes = (code for node in operands for code in self.facts.traps.get(id(node), ()))
+        return any(code in (UNUSABLE_ARGUMENT, INVALID_LITERAL) for code in codes)
 
     @cached_property
     def cut_off(self) -> set[int]:

@@ -9,6 +9,7 @@ from ..context import CheckContext
 from ..legacy.changes import check_changes
 from .calls import check_calls, hidden_handler
 from .findings import builtin_uses
+from .misread_values import check_misread_values
 from .missing_arguments import check_missing_arguments
 from .propagation import check_propagation
 from .redirects import check_redirects
@@ -19,6 +20,7 @@ from .strings import check_strings
 from .synonyms import check_synonyms
 from .syntax import check_syntax
 from .unvalidated_input import check_stored_input
+from .variables import check_variables
 
 
 def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
@@ -37,6 +39,10 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_changes(context)
+    if context.warns and context.program.has.trap_errors:
+        yield from check_misread_values(context)
+        for body in context.bodies:
+            yield from check_variables(context, body)
 
 
 def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -> list[Diagnostic]:

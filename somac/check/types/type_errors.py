@@ -12,7 +12,14 @@ from ...frontend.syntax.pipes import as_written
 from ...frontend.syntax.printer import expr_text
 from ...frontend.text_edits import Edit
 from ...typecheck.context import quoted, truth_test
-from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
+from ...typecheck.findings import (
+    ABSENT,
+    ARGUMENT_AS_TEXT,
+    CONDITION,
+    INFERRED,
+    INVALID_LITERAL,
+    Trap,
+)
 from ...typecheck.rules.members import POSITIONAL_INDEX
 from ..context import CheckContext, advice
 
@@ -68,9 +75,10 @@ def _diagnostic(trap: Trap) -> Diagnostic:
     )
 
 
-def positional_indexes(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the warnings about `pair[0]`, for `soma fix`."""
-    return (_diagnostic(trap) for trap in context.types.traps if trap.code == POSITIONAL_INDEX)
+def fixable_traps(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the warnings that have edits, such as the one about `pair[0]`, for `soma fix`."""
+    codes = (POSITIONAL_INDEX, ARGUMENT_AS_TEXT, INVALID_LITERAL)
+    return (_diagnostic(trap) for trap in context.types.traps if trap.code in codes)
 
 
 def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:

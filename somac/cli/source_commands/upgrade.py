@@ -29,7 +29,7 @@ from ...check.traps.propagation import check_propagation
 from ...check.traps.responses import check_responses
 from ...check.traps.slot_kinds import check_slot_kinds
 from ...check.traps.synonyms import check_synonyms
-from ...check.types.type_errors import positional_indexes
+from ...check.types.type_errors import fixable_traps
 from ...formatter import format_text
 from ...frontend.base import limits
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -43,6 +43,7 @@ from ..base.terminal import print_stderr, report_diagnostics
 
 Texts = dict[Path, str]
 
+_FIXED_TRAPS = ("A483", "A484", "A501", "A504", "A505", "A506", "A507", "W420")
 _UNLOCATED = (
     'note: edition 2028 rejects JSON input such as "5" for an Int, checks dynamic values against'
     " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"
@@ -143,8 +144,8 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_queries(context),
         *check_unshared_cells(context),
         *check_workflow_secrets(context),
-        *positional_indexes(context),
-        *(trap for trap in find_traps(context) if trap.code in ("A483", "A484")),
+        *fixable_traps(context),
+        *(trap for trap in find_traps(context) if trap.code in _FIXED_TRAPS),
     ]
 
 

@@ -57,7 +57,7 @@ def builtin_call(
         return higher_order_call(lowering, target, name, args, piped)
     if name == "markup":
         return markup(lowering, args[0])
-    if name in (*KEYED, "sort", "agg"):
+    if name in (*KEYED, "agg") or (name == "sort" and not lowering.types.has_invalid_operand(args)):
         waits = lowering.effects.single_builtin(lowering.routine, target, name, args)
         kind = lowering.kinds.builtin(lowering.routine, target, name, args)
         if (typed := lowering.queries.ordered(name, args, waits, kind)) is not None:
@@ -67,9 +67,8 @@ def builtin_call(
         text = string(runtime_type(declared.type))
         lowering.substitutes[id(declared)] = PyExpr(text, k.STRING, constant=True, pure=True)
         listed = argument_list(lowering.operands(args))
-        return PyExpr(
-            f"{lowering.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY
-        )
+        callee = lowering.std_function(f"typed_{name}", args)
+        return PyExpr(f"{callee}({listed})", target.builtin.result or k.ANY)
     if name == "bind_form":
         form = string(lowering.types.of(args[0]).present.name)
         listed = argument_list(lowering.operands(args))
@@ -84,7 +83,7 @@ def builtin_call(
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
     return lowering.awaited(
-        f"{lowering.use('std')}.{std_name(target.builtin)}({listed})",
+        f"{lowering.std_function(std_name(target.builtin), args)}({listed})",
         target.builtin.convention == "async",
         kind,
     )

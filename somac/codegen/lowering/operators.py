@@ -10,6 +10,7 @@ from __future__ import annotations
 from somart.core.values.string_order import MILLISECOND_END
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import children
 from ...frontend.catalogue.operators import COMPARISONS
 from ..analysis import type_inference as k
 from ..analysis.type_inference import INTS
@@ -81,7 +82,7 @@ def time_arithmetic(
         listed = f"{left.text}, {lowering.use('ops')}.neg({right.text})"
     else:
         listed = f"{left.text}, {right.text}"
-    return PyExpr(f"{lowering.use('std')}.{function}({listed})")
+    return PyExpr(f"{lowering.std_function(function, children(node))}({listed})")
 
 
 def arithmetic(

@@ -98,6 +98,13 @@ class Lowering(ABC):
         """Return the Python name of a variable."""
         return self.routine.names.of(var)
 
+    def std_function(self, name: str, operands: Iterable[n.Node]) -> str:
+        """Return the function of `std` to call with these operands."""
+        function = f"{self.use('std')}.{name}"
+        return (
+            f"std.miscalled({function})" if self.types.has_invalid_operand(operands) else function
+        )
+
     def use(self, name: str) -> str:
         return self.module.use(name)
 

@@ -11,8 +11,8 @@ does not show them:
 
 * `maybe String` also accepts an optional or a union, provided that the value can be a String.
 * `Int [Decimal]` does the same only for a union with Decimal.
-* `as String` accepts every value, which the builtin converts or ignores. Only a lambda is never
-  taken for a `FieldName`.
+* `as String` accepts every value, which the builtin converts or ignores. One of another type gets
+  the warning A502. Only a lambda is never taken for a `FieldName`.
 * A value that fails one of these three is only a warning, since released versions accept it.
 * A signature after `also` is accepted too, and one after `older` only before edition 2028.
 """
@@ -27,6 +27,7 @@ from somart.core.values.scalars import FORMATS, NUMBERS
 
 PLAIN_STRING, FIELD_NAME, UNIT = "PlainString", "FieldName", "()"
 _STRINGS = (PLAIN_STRING, *FORMATS)
+_PRINTABLE = (*_STRINGS, *NUMBERS, "Bool", "Variant")
 
 TYPES: dict[str, tuple[str, ...]] = {
     **{name: (name,) for name in (*NUMBERS, *FORMATS, "Bool", "Bytes", "List", UNIT)},
@@ -37,6 +38,9 @@ TYPES: dict[str, tuple[str, ...]] = {
     FIELD_NAME: _STRINGS,  # the name of a field of the rows
     "Time": ("Int", PLAIN_STRING, "Date", "DateTime"),
     "Id": (*_STRINGS, *NUMBERS, "Variant"),
+    "Text": _PRINTABLE,  # what has an obvious form as a String
+    "Key": (*_PRINTABLE, "Tuple"),
+    "Data": (*_PRINTABLE, "Bytes", "List", "Map", UNIT),  # all but a lambda
     "File": ("File",),  # a Map that has the fields of a File
     "Upload": ("Upload",),  # a File, or an item of a request's `files`
     "Type": ("Type",),  # a type that is written as an argument, such as `List<Row>`
@@ -48,6 +52,9 @@ _DOCUMENTED_AS = {
     PLAIN_STRING: "String",
     FIELD_NAME: "String",
     "Machine": "String",
+    "Text": "String",
+    "Key": "String",
+    "Data": "Any",
     "Upload": "File",
     "Time": "DateTime | Date | String | Int",
     "Id": "String | Number | Variant",

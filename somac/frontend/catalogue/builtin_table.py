@@ -130,14 +130,14 @@ pow_mod(base: Int, exponent: Int, modulus: Int) -> Int
 [strings]
 len(value: List | Map | String | Bytes) -> Int
     -     EIC native
-concat(a: Any, b: Any) -> String
+concat(a: as Text, b: as Text) -> String
 also concat(a: Any)
     -     EIC min_args=0 returns=Any
 split(text: String, separator: String) -> List
     -     EIC min_args=0
 replace(text: String, old: String, new: String) -> String
     -     -IC min_args=0
-contains(where: List | Map | String | Bytes, what: Any) -> Bool
+contains(where: List | Map | String | Bytes, what: as Data) -> Bool
     -     EIC min_args=0
 starts_with(text: String, start: String) -> Bool
     -     EIC min_args=0
@@ -153,12 +153,12 @@ pad_start(text: String | Int, width: Int, fill: String = " ") -> String
     -     -IC late
 pad_end(text: String | Int, width: Int, fill: String = " ") -> String
     -     -IC late
-index_of(where: List | Map | String | Bytes, what: Any) -> Int
+index_of(where: List | Map | String | Bytes, what: as Data) -> Int
     -     EIC min_args=0
 substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
     -     EIC min_args=0 returns=Any
 join(items: List, separator: as String = "") -> String
-also join(left: List, right: Any, key: Any)
+also join(left: List, right: Any, key: as String)
     -     -IC min_args=0 returns=Any
 escape_html(text: maybe String) -> String
     -     --C min_args=0
@@ -236,16 +236,16 @@ last(items: List) -> Any
 map(items: List, change: maybe Lambda) -> List
 also map(key: Any…, value: Any…)
     each  --C native returns=Any
-with(entries: Map, key: as String…, value: Any…) -> Map
+with(entries: Map, key: as Key…, value: Any…) -> Map
     -     --C min_args=0
-without(entries: Map, key: as String | List…) -> Map
+without(entries: Map, key: as Key | List<Key>…) -> Map
     -     --C min_args=0
 merge(a: Map | (), b: Map | ()) -> Map
     -     --C min_args=0 returns=Any
 
 [queries]
-filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: Any) -> List
-filter_by(rows: List, field: FieldName, value: Any) -> List
+filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: as Data) -> List
+filter_by(rows: List, field: FieldName, value: as Data) -> List
     some  --C min_args=0
 sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
         more: Any…) -> List
@@ -266,7 +266,7 @@ min_by(rows: List, key: FieldName | Lambda) -> Map?
     one   --C min_args=0 returns=Any
 max_by(rows: List, key: FieldName | Lambda) -> Map?
     one   --C min_args=0 returns=Any
-count_by(rows: List, field: FieldName, value: Any) -> Int
+count_by(rows: List, field: FieldName, value: as Data) -> Int
     -     --C min_args=0
 pluck(rows: List, field: FieldName) -> List
     each  --C min_args=0
@@ -331,12 +331,11 @@ base64_decode(text: PlainString) -> String
 bytes(text: String | Bytes, encoding: PlainString?) -> Bytes
     -     --C late returns=Any
 from_csv(source: maybe String | Bytes | Upload, row_or_options: maybe Type | Map | PlainString?,
-         options: Any?) -> List
+         options: maybe Map | PlainString?) -> List
     -     --C late
 to_csv(rows: List<Map | String>, separator: maybe PlainString?) -> String
     -     --C late
 url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> String
-also url_encode(value: maybe Lambda)
     -     EIC late
 url_decode(text: String) -> String
     -     EIC late
@@ -350,16 +349,16 @@ par_word_count(texts: maybe List<String | Map>) -> Map
     -     --C min_args=0
 
 [responses]
-response(status: Int, body: Any?, header: as String…, value: Any…) -> Response
+response(status: Int, body: as Data?, header: as String…, value: as Text | List?…) -> Response
 also response()
     -     --C
-html(page: as String) -> Response
+html(page: as Text) -> Response
 html(status: maybe Int | PlainString, page: as String) -> Response
 also html()
     -     --C
 redirect(address: String = "/", fallback_or_status: as String | Int?, status: Int = 302) -> Response
     -     --C
-sse(event: as String…) -> Response
+sse(event: as Text…) -> Response
     -     --C
 markup(page: as String) -> Any
     -     --C late
@@ -387,15 +386,15 @@ with_error(form: Map, message: String, field: as Map?) -> Map
     -     --C late
 
 [templates]
-render(template: maybe String, key: as String…, value: Any…) -> String
+render(template: maybe String, key: as Text…, value: as Data…) -> String
     -     --C rare min_args=0
 render_each(rows: maybe List<Map | String>, template: maybe String) -> String
     -     --C min_args=0
-load_template(path: maybe String, key: as String…, value: Any…) -> String
+load_template(path: maybe String, key: as Text…, value: as Data…) -> String
     -     --- READ_FILE rare min_args=0
-load(path: maybe String, key: as String…, value: Any…) -> String
+load(path: maybe String, key: as Text…, value: as Data…) -> String
     -     --- READ_FILE rare min_args=0
-include(path: maybe String, key: as String…, value: Any…) -> String
+include(path: maybe String, key: as Text…, value: as Data…) -> String
     -     --- READ_FILE rare min_args=0
 
 [randomness]
@@ -419,7 +418,7 @@ read_file(path: String, encoding: maybe PlainString?) -> Any
 read_csv(path: String, options: maybe Map | PlainString?) -> List
 read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
     -     --- READ_FILE min_args=0 returns=Any
-write_file(path: String, content: Any) -> Bool
+write_file(path: String, content: as Data) -> Bool
     -     --- WRITE_FILE min_args=0 returns=Any
 write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
     -     --- WRITE_FILE min_args=0 returns=Any
@@ -442,7 +441,7 @@ hand_over(id: Id, workflow: String, user: maybe String, roles: maybe List<String
     -     --- ENQUEUE async late
 
 [events]
-publish(name: as String, data: Any) -> Unit
+publish(name: as Text, data: as Data) -> Unit
     -     --- PUBLISH context min_args=0
 delegate(cell: maybe PlainString | Variant, handler: maybe PlainString,
          argument: Any…) -> Any
@@ -453,16 +452,16 @@ ws_connect(url: maybe String) -> Map
     -     --- NETWORK async min_args=0
 subscribe(url: maybe String) -> Map
     -     --- NETWORK SUBSCRIBE async no-pipe rare min_args=0
-ws_send(message: Any) -> Unit
+ws_send(message: as Data) -> Unit
 also ws_send()
     -     --- NETWORK SEND async no-pipe
 
 [background jobs]
-job_status(key: Any) -> Map?
+job_status(key: as Data) -> Map?
     -     --- READ_JOBS context late returns=Any
-progress(stream: as String, value: Any) -> Unit
+progress(stream: as Key, value: as Data) -> Unit
     -     --- WRITE_STREAM context late
-sse_progress(stream: as String) -> Response
+sse_progress(stream: as Key) -> Response
     -     --- READ_STREAM context late
 call_key() -> String?
     -     --- ENVIRONMENT late returns=Any
@@ -470,7 +469,7 @@ call_key() -> String?
 [HTTP client]
 http_get(url: String, options: as Map?) -> Any
     -     --- NETWORK async min_args=0
-http_post(url: String, body: Any) -> Any
+http_post(url: String, body: as Data) -> Any
     -     --- NETWORK SEND async min_args=0
 http_request(method: PlainString, url: String, options: maybe Map?) -> Map
     -     --- NETWORK SEND async late

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from somart.core.values.scalars import PRIMITIVES
@@ -17,15 +18,24 @@ from ...frontend.catalogue.builtin_signatures import (
     kinds_in,
 )
 from ...frontend.catalogue.builtins import BUILTINS, Builtin
+from ...frontend.text_edits import Edit
 from .. import model as t
 from ..context import BodyContext, quoted
 from ..declarations import conversion
-from ..findings import UNUSABLE_ARGUMENT
+from ..findings import ARGUMENT_AS_TEXT, UNUSABLE_ARGUMENT
 from ..model import Type
 
 _FILE_FIELDS = {"name", "content_type", "content"}
 _UPLOAD_FIELDS = {"content", "text", "base64"}  # any one of them is enough
 _PHRASES = {"Number": "a number", "Int": "an Int", "Bytes": "Bytes", "Lambda": "a lambda"}
+_INSTEAD_OF_LAMBDA = {
+    "distinct": "write `map(…) |> distinct()` for the values, or `group_by(…)` for their rows",
+    "contains": "write `any(items, …)`",
+    "index_of": "write `enumerate(items) |> find(…)`",
+    "count_by": "write `count(rows, …)`",
+    "filter_by": "write `filter(rows, …)`",
+    "join": "write `map(…) |> join(separator)`",
+}
 _TIME_BUILTINS = ("add_days", "add_months")
 
 
@@ -53,10 +63,12 @@ def check_arguments(
         if _needs_value(parameter):
             context.present(argument, label)
         is_unit = context.has.sound_inference and context.type(argument).kind == "Unit"
-        if not (is_declared or is_unit):
+        if not (is_declared or is_unit or _is_converted(context, parameter)):
             continue
         if _fits(context, parameter, argument):
-            if parameter.item_type:
+            if parameter.leniency == "as":
+                _check_conversion(context, builtin, parameter, argument, label)
+            elif parameter.item_type:
                 _check_items(context, parameter, argument, label)
         elif _was_accepted(parameter, _given_type(context, argument)):
             _warn(context, parameter, argument, label)
@@ -165,6 +177,44 @@ def _is_time_call(node: n.Expr) -> bool:
     return node.name in _TIME_BUILTINS or BUILTINS[node.name].format in ("Date", "DateTime")
 
 
+def _is_converted(context: BodyContext, parameter: Parameter) -> bool:
+    return parameter.leniency == "as" and context.has.trap_errors
+
+
+def _check_conversion(
+    context: BodyContext, builtin: Builtin, parameter: Parameter, argument: n.Expr, label: str
+) -> None:
+    """Report a value that a parameter takes only by printing it, such as a lambda as a name."""
+    given, accepted = context.type(argument), kinds_in(parameter.type)
+    if given.dynamic or not _is_converted(context, parameter):
+        return
+    is_tuple = bool(given.kind == "List" and given.parts)
+    if given.kind == "Unit":
+        fits = UNIT in accepted
+    else:
+        kinds = {kind for member in given.options for kind in _kinds(context, member)}
+        fits = bool(kinds & {*accepted, "Variable"}) or (is_tuple and "Tuple" in accepted)
+    if fits and given.kind == "List" and parameter.item_type and not is_tuple:
+        fits = given.element.kind not in (*t.MAPS, "Lambda")
+    if fits:
+        return
+    outcome = "is used as text" if PLAIN_STRING in accepted else "is ignored"
+    fix = f"pass {_phrase(parameter)} as `{parameter.name}`"
+    edits: tuple[Edit, ...] = ()
+    if given.kind == "Lambda":
+        outcome = "is not called"
+        fix = _INSTEAD_OF_LAMBDA.get(builtin.name, "pass a value in place of the lambda")
+    elif given.kind == "List" and builtin.name in ("select", "sse"):
+        fix = "pass each name as an argument of its own"
+        span = argument.span
+        if isinstance(argument, n.ListLit) and argument.items and span.text.startswith("["):
+            edits = (Edit(span.start, span.end, span.text[1:-1]),)
+    elif PLAIN_STRING in accepted:
+        fix += ", or convert it on purpose with `to_string`, `to_json` or `join`"
+    message = f"{label}: a value of type {given} {outcome} here"
+    context.trap(ARGUMENT_AS_TEXT, argument, given, message, fix, edits=edits)
+
+
 def _check_items(context: BodyContext, parameter: Parameter, argument: n.Expr, label: str) -> None:
     """Report a List whose items cannot have the parameter's item type."""
     given = context.type(argument).present
@@ -192,7 +242,7 @@ def _reject(context: BodyContext, parameter: Parameter, argument: n.Expr, label:
 
 def _warn(context: BodyContext, parameter: Parameter, argument: n.Expr, label: str) -> None:
     """Report an argument that always fails, but with which released programs must still compile."""
-    if context.body.cell.kind == "test" and _is_caught(context, argument):
+    if context.body.cell.kind == "test" and is_caught(context, argument):
         return  # tests provoke errors on purpose
     given = _given_type(context, argument)
     message = f"{label}: expected {_phrase(parameter)}, got {given}, so the call fails"
@@ -219,7 +269,8 @@ def _was_accepted(parameter: Parameter, given: Type) -> bool:
     return bool(parameter.leniency) or is_string or given.kind in kinds
 
 
-def _is_caught(context: BodyContext, argument: n.Expr) -> bool:
+def is_caught(context: BodyContext, argument: n.Node) -> bool:
+    """Return whether an expression is inside a `try`."""
     attempts = (node for node in context.resolution.nodes(context.body) if isinstance(node, n.Try))
     return any(node is argument for attempt in attempts for node in walk(attempt))
 
@@ -227,7 +278,7 @@ def _is_caught(context: BodyContext, argument: n.Expr) -> bool:
 def _phrase(parameter: Parameter) -> str:
     """Return a parameter's type in words, such as "a List, a String or Bytes"."""
     names = parameter.documented_type.removesuffix("?").removesuffix(f" | {UNIT}")
-    names = names.replace(f"<{parameter.item_type}>", "")
+    names = re.sub("<.*>", "", names)
     *others, last = (_PHRASES.get(name, f"a {name}") for name in names.split(" | "))
     return f"{', '.join(others)} or {last}" if others else last
 

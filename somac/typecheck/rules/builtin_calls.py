@@ -35,6 +35,7 @@ from . import forms, members, operators
 from .builtin_arguments import check_arguments
 from .doubles import DOUBLES, double_call
 from .field_names import note_field_name
+from .literal_arguments import check_literals
 from .orders import AGGREGATES, DIRECTIONS, KEYED, is_ordered, key_count, sort_keys, typed_fields
 from .patches import merged_fields
 from .record_equality import compare_records, complete_items
@@ -144,6 +145,7 @@ def builtin_call(
         return _higher_order(call)
     if not fits:
         return t.ANY
+    check_literals(context, builtin.name, args)
     rule = _same_kind if builtin is ROUND_PLACES else _RULES.get(builtin.name)
     found = (
         rule(call) if rule else _FIXED.get(call.name) or _RESULTS.get(builtin.result or "", t.ANY)

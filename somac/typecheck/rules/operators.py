@@ -7,11 +7,13 @@ from itertools import pairwise
 from somart.core.values.scalars import SCALARS
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import children
 from .. import model as t
 from ..context import BodyContext
 from ..declarations import conversion
 from ..findings import UNRELATED
 from ..model import Type
+from .literal_arguments import check_date_shift
 from .patches import suggest_spread
 from .record_equality import compare_records
 from .unset_variables import check_formatted
@@ -190,6 +192,9 @@ def arithmetic(context: BodyContext, node: n.Node, op: str, left: Type, right: T
     """Return the type of `left op right` for `+ - * / %`, and report operands that do not fit."""
     if function := time_function(op, left, right):
         time = left if left.is_time else right
+        if time.format == "Date" and function == "add_time":
+            for operand in children(node):
+                check_date_shift(context, operand)
         return t.INT if function == "time_between" else time._replace(key_of=None)
     results = [_result(op, a, b) for a in left.options for b in right.options]
     declared = left.declared or right.declared

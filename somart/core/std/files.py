@@ -51,14 +51,17 @@ def read_file(*args: Value) -> Value:
     if not args or type(args[0]) is not str:
         raise type_error("read_file(path)")
     path, form = args[0], args[1] if len(args) > 1 else None
-    encoding = None if form in (None, "text", "bytes") else _encoding(form)
+    encoding = file_encoding(form)
     try:
         return Path(path).read_bytes() if form == "bytes" else read_text(path, encoding)
     except (OSError, ValueError) as error:
         return _failure(error)
 
 
-def _encoding(name: Value) -> str:
+def file_encoding(name: Value) -> str | None:
+    """Return the codec that the second argument of `read_file` names, if it names one."""
+    if name in (None, "text", "bytes"):
+        return None
     try:
         return codec_name(text(name))
     except TextDecodingError:

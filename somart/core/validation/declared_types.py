@@ -21,7 +21,7 @@ from ..values.byte_strings import bytes_of
 from ..values.decimals import PATTERN, parse_decimal
 from ..values.file_references import reference_of
 from ..values.json_codec import InvalidJSON, parse_json, written_digits
-from ..values.markup import is_markup
+from ..values.markup import is_markup, plain
 from ..values.numbers import int_to_float
 from ..values.scalars import FORMATS
 from .mismatch import (
@@ -136,8 +136,10 @@ class StringType(Type):
         return {"type": "string"}
 
     def convert(self, value: Value, direction: Direction) -> Value:
-        if type(value) is str or (direction not in INPUT and is_markup(value)):
+        if type(value) is str:
             return value
+        if is_markup(value):  # as input, it is the argument of a Python handler
+            return plain(value) if direction in INPUT else value
         if type(value) in (int, float) and direction in INPUT and not self.strict:
             spend(10 if type(value) is float else 1 + value.bit_length() // 16)
             return text(value)  # lossless, and many clients send ids as numbers

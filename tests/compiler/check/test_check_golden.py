@@ -42,6 +42,7 @@ NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_imp
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NEED_AN_EDITION |= dict.fromkeys(("A496", "A497", "A498", "A499", "A500", "A501"), "2028")
+NEED_AN_EDITION |= dict.fromkeys(("A502", "A503", "A504", "A505", "A506", "A507"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E126", "W127", "W135"), "2028")
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py

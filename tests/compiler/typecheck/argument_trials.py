@@ -6,6 +6,7 @@ A trial is a template such as `split(_, ",")`, and the name of a sample for its 
 import io
 from typing import NamedTuple
 
+from somac.frontend.catalogue.builtin_signatures import Parameter
 from somac.frontend.catalogue.builtins import BUILTINS, FURTHER_FORMS, IN_TESTS, ROUND_PLACES
 from somac.manifest import parse_manifest
 from somac.typecheck import infer
@@ -54,8 +55,8 @@ MIXTURES = {
 """The optionals and unions. They matter only for compatibility, as they may fail sometimes."""
 
 _VALID_BY_TYPE = {
-    **dict.fromkeys(("Int", "Number", "Any"), "1"),
-    **dict.fromkeys(("String", "PlainString", "Id"), '"1"'),
+    **dict.fromkeys(("Int", "Number", "Any", "Data"), "1"),
+    **dict.fromkeys(("String", "PlainString", "Id", "Text", "Key"), '"1"'),
     **dict.fromkeys(("Time", "Date"), "date(2028, 1, 2)"),
     "List": "[1]",
     "Map": "{}",
@@ -82,6 +83,8 @@ VALID = {
     "algorithm": '"sha256"',
     "rounding": '"up"',
     "status": "200",
+    "fallback_or_status": '"/"',
+    "limit": "2",
     "method": '"GET"',
     "url": '"http://host.invalid"',
     "link.address": '"host.invalid:1"',
@@ -119,6 +122,7 @@ class Template(NamedTuple):
 
     text: str
     valid: str
+    parameter: Parameter | None = None
 
     def call(self, argument):
         before, _, after = self.text.replace("(_", "(\0").replace(" _", " \0").partition("\0")
@@ -150,7 +154,7 @@ def templates(builtins=None):
                     end = len(valid)
                 listed = [*valid[:at], "_", *valid[at + 1 : end]]
                 text = f"{builtin.name}({', '.join(listed)})"
-                made[text] = Template(text, valid[at])
+                made[text] = Template(text, valid[at], parameter)
     return list(made.values())
 
 

@@ -9,6 +9,7 @@ from somac.check import check
 from somac.frontend.catalogue.builtin_signatures import kinds_in, parse_signature
 from somac.frontend.catalogue.builtins import (
     BUILTINS,
+    HIGHER_ORDER,
     IN_TESTS,
     ROUND_PLACES,
     TEST_REQUEST,
@@ -17,6 +18,7 @@ from somac.frontend.catalogue.builtins import (
 from somac.manifest import Manifest, parse_manifest
 from somac.reference.entries import entries
 from somac.typecheck import infer
+from somac.typecheck.rules.orders import KEYED
 from somart.core.bus.channel import LinkError
 from somart.core.http.auth import passwords
 from somart.core.std.web.client_sockets import ConnectionFailed
@@ -101,7 +103,7 @@ def test_check_reports_each_type_that_always_fails(offline):
     [
         ("sign_in(user: String | Int) -> Unit", "sign_in(s_int())"),
         ("issue_token(user: Any) -> String", "issue_token(s_record())"),
-        ("trim(text: as String) -> String", "trim(s_bytes())"),
+        ("trim(text: as Data) -> String", "trim(s_bytes())"),
     ],
 )
 def test_a_wrong_declaration_is_found(signature, call, offline, monkeypatch):
@@ -139,6 +141,32 @@ def test_a_value_that_may_fit_at_run_time_is_accepted(handler, edition):
     assert [trap for trap in types.traps if trap.message] == []
 
 
+def test_no_builtin_silently_turns_a_lambda_into_text():
+    trials = [(template, "lambda") for template in templates()]
+    warned = reported(trials)
+    silent = {template.builtin for template, sample in trials if (template, sample) not in warned}
+    calling = {*HIGHER_ORDER, *KEYED}
+    passing_on = {"list", "push", "with", "delegate", "stub", "from_json"}
+    taking_any_value = {"to_string", "to_int", "to_float", "to_json", "type_of", "print"}
+    assert silent - calling == passing_on | taking_any_value
+
+
+def test_no_parameter_that_converts_to_text_silently_takes_a_record():
+    converting = []
+    for builtin in (*BUILTINS.values(), *IN_TESTS.values()):
+        converting += (
+            template
+            for template in templates([builtin])
+            if template.parameter.leniency == "as"
+            and "Map" not in kinds_in(template.parameter.type)
+        )
+    trials = {(template, sample) for template in converting for sample in ("record", "bytes")}
+    assert len(converting) > 20
+    silent = {template.call(sample) for template, sample in trials - reported(trials).keys()}
+    # The loader adds the type `Any`, and that form decodes Bytes and takes parsed values.
+    assert silent == {"from_json(bytes)", "from_json(record)"}
+
+
 def test_each_builtin_has_typed_parameters():
     callable_by_programs = [*BUILTINS.values(), *IN_TESTS.values(), ROUND_PLACES]
     for builtin in callable_by_programs:
@@ -162,7 +190,7 @@ def test_the_manual_shows_the_declaration_without_its_leniencies():
     assert entries()["issue_token"].signatures == [
         "issue_token(user: String, roles: List<String> | String = [], claims: Map = {}) -> String"
     ]
-    assert entries()["concat"].signatures == ["concat(a: Any, b: Any) -> String"]
+    assert entries()["concat"].signatures == ["concat(a: String, b: String) -> String"]
     assert len(entries()["random"].signatures) == 3
 
 

@@ -80,6 +80,16 @@ def test_a_cell_beyond_the_given_columns_is_not_dropped():
         std.from_csv("a,1\nb,2,3", {"header": False})
 
 
+@pytest.mark.slow
+def test_markup_is_a_string_for_a_python_handler():
+    text = """cell A {
+        on f(name: String) { first_page([markup("<p>{name}</p>")]) }
+        on first_page(pages: List<String>) -> String [python("builtins:min"), pure]
+    }"""
+    with App(compile_text(text)) as app:
+        assert app.call("A", "f", ["<"]) == "<p>&lt;</p>"
+
+
 def test_an_older_edition_still_ignores_the_third_argument_of_split():
     app = App(compile_text('cell A { on f() { split("a=b=c", "=", 2) } }', edition="2027"))
     assert app.call("A", "f") == ["a", "b", "c"]

@@ -1,0 +1,141 @@
+"""Names that appear to mean a variable and do not: a key of a Map, and a second `let`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.text_edits import Edit
+from ...resolve.code.bodies import Body
+from ...resolve.code.scopes import Var
+from ...typecheck.model import ANY, Type
+from ..context import CheckContext
+from .findings import trap
+
+
+def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Check the declarations and the literals of Maps in one body."""
+    variables = _Variables(context, body)
+    names = [var.name for var in variables.scopes.all_variables]
+    for node in context.resolution.nodes(body):
+        if type(node) is n.Let and names.count(node.name) > 1:
+            yield from _shadowing_let(variables, node)
+        elif type(node) is n.Call and node.name in ("map", "with"):
+            first = 1 if node.name == "with" else 0
+            for key, value in zip(node.args[first::2], node.args[first + 1 :: 2], strict=False):
+                is_bare = isinstance(key, n.Str) and key.span.text == key.value
+                if is_bare and key.span.text in names and value != n.Name(key.span.text):
+                    yield from _literal_key(context, variables, node, key, value)
+
+
+class _Variables:
+    """Finds the variables of a body that are visible at a node, and their reads."""
+
+    def __init__(self, context: CheckContext, body: Body) -> None:
+        self.scopes = context.resolution.scopes(body)
+        self.root = body.root
+        self._nodes = context.resolution.nodes(body)
+
+    @cached_property
+    def _parents(self) -> dict[int, n.Node]:
+        return {id(child): node for node in self._nodes for child in children(node)}
+
+    def ancestors(self, node: n.Node) -> Iterator[n.Node]:
+        """Yield the nodes around `node`, from the innermost."""
+        while (parent := self._parents.get(id(node))) is not None:
+            yield (node := parent)
+
+    def visible(self, name: str, node: n.Node) -> Var | None:
+        """Return the variable that `name` would mean just before `node`."""
+        for parent in self.ancestors(node):
+            declarations: list[n.Node] = []
+            if isinstance(parent, n.Block):
+                earlier = parent.statements[: list(map(id, parent.statements)).index(id(node))]
+                declarations += (x for x in earlier if isinstance(x, n.Let))
+            elif isinstance(parent, n.For | n.Lambda) and node is parent.body:
+                declarations.append(parent)
+            elif isinstance(parent, n.Arm):
+                declarations += (part for pattern in parent.patterns for part in walk(pattern))
+            for var in map(self.scopes.var, declarations):
+                if var is not None and var.name == name:
+                    return var
+            node = parent
+        own = self.scopes.function.variables
+        return next((var for var in own if var.origin == "param" and var.name == name), None)
+
+    def reads(self, var: Var, root: n.Node) -> list[n.Node]:
+        return [x for x in walk(root) if isinstance(x, n.Name) and self.scopes.var(x) is var]
+
+    def is_looked_up(self, var: Var, entries: n.Node) -> bool:
+        """Return whether the body uses a variable as a key of `entries`, as in `entries[key]`."""
+        for node in self._nodes:
+            match node:
+                case n.Method(target, _, (key,)) | n.Call("contains", (target, key)):
+                    if self.scopes.var(key) is var and target == entries:
+                        return True
+        return False
+
+
+def _shadowing_let(variables: _Variables, let: n.Let) -> Iterator[Diagnostic]:
+    """Report `let total = total + x` in an inner block, which leaves the outer `total` as it is."""
+    if let.name.startswith("_") or not let.span.text.startswith(f"let {let.name}"):
+        return
+    inner, outer = variables.scopes.var(let), variables.visible(let.name, let)
+    if inner is None or outer is None or inner is outer or inner.function is not outer.function:
+        return
+    if inner.reads and not _looks_accumulated(variables, let, outer):
+        return
+    message = f"this declares a new '{let.name}' for its block, and the outer one keeps its value"
+    fix = "remove `let` to assign to the outer variable, or choose another name"
+    # If the new variable is read, it may be meant to be separate.
+    is_certain = not inner.reads and let.type is None
+    edits = [Edit(let.span.start, let.span.start + len("let "))] if is_certain else []
+    yield trap("A506", message, let, fix, *edits)
+
+
+def _looks_accumulated(variables: _Variables, let: n.Let, outer: Var) -> bool:
+    """Return whether a loop computes a value from `outer`, which its condition or sequel reads."""
+    loop = next((x for x in variables.ancestors(let) if isinstance(x, n.For | n.While)), None)
+    if loop is None or id(loop) in outer.loops or not variables.reads(outer, let.value):
+        return False
+    if isinstance(loop, n.While) and variables.reads(outer, loop.condition):
+        return True
+    return any(read.span.start >= loop.span.end for read in variables.reads(outer, variables.root))
+
+
+def _literal_key(
+    context: CheckContext, variables: _Variables, literal: n.Call, key: n.Expr, value: n.Expr
+) -> Iterator[Diagnostic]:
+    """Report `{ ...counts, word: 1 }`, unless `word` is likely to be the name of a field."""
+    name, types = key.span.text, context.types
+    spread = literal.args[0] if literal.name == "with" else None
+    expected = types.facts.expected.get(id(literal), ANY)
+    entries = types.of(spread) if spread else expected
+    if any(option.name for option in (*entries.options, *expected.options)):
+        return  # a record or a response
+    if (var := variables.visible(name, literal)) is None:
+        return
+    is_certain = spread is not None and variables.is_looked_up(var, spread)
+    is_unrelated = _is_typed_map(entries) and not variables.reads(var, value)
+    is_suspect = spread is not None and (not var.reads or _collects(variables, literal, var))
+    if is_certain or is_unrelated or is_suspect:
+        message = f"this key is the String \"{name}\", not the value of the variable '{name}'"
+        fix = f'write `"{{{name}}}": …` for the variable, or `"{name}": …` for the word'
+        edits = [Edit(key.span.start, key.span.end, f'"{{{name}}}"')] if is_certain else []
+        yield trap("A505", message, key, fix, *edits)
+
+
+def _is_typed_map(entries: Type) -> bool:
+    return entries.kind == "Map" and not entries.element.dynamic
+
+
+def _collects(variables: _Variables, literal: n.Call, key: Var) -> bool:
+    """Return whether this is `m = { ...m, key: … }` in a loop that declares `key`, but not `m`."""
+    assignment = next(variables.ancestors(literal), None)
+    entries = variables.scopes.var(literal.args[0])
+    if not isinstance(assignment, n.Assign) or entries is None or len(literal.args) != 3:
+        return False
+    return variables.scopes.var(assignment) is entries and len(key.loops) > len(entries.loops)

@@ -1,0 +1,90 @@
+"""Reports literal patterns, formats, zones and options with which a builtin cannot work.
+
+    format_time(at, "Berlin")    →    unknown time zone 'Berlin' (did you mean 'Europe/Berlin'?)
+
+Code generation reads the same findings, so that such a failure is not blamed on a client.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from ...frontend import nodes as n
+from ...frontend.text_edits import Edit
+from ...resolve.code.call_syntax import is_plain, literal_string
+from ..context import BodyContext
+from ..findings import INVALID_LITERAL
+from .builtin_arguments import is_caught
+from .literal_parsers import COMPUTED, PARSERS, literal_problem
+
+_DAY_MS = 86_400_000
+
+
+def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> None:
+    """Report the first literal argument of the builtin `name` that its parser rejects."""
+    if not (context.has.trap_errors and name in PARSERS) or context.body.native:
+        return
+    values = [_value(context, argument) for argument in args]
+    if (problem := literal_problem(name, values)) is None:
+        return
+    position, message = problem
+    argument = args[position]
+    fix = f"correct the value; `soma explain {name}` describes the parameters"
+    edits = []
+    if name in ("format_time", "parse_time") and position == 1 and "%" in str(values[1]):
+        fix = f'the zone comes before the format: `{name}(…, "UTC", "{values[1]}")`'
+        if len(args) == 2 and _is_written_here(context, argument):
+            edits.append(Edit(argument.span.start, argument.span.start, '"UTC", '))
+    _report(context, argument, message, fix, edits)
+
+
+def check_date_shift(context: BodyContext, duration: n.Node) -> None:
+    """Report `today() + 1`, in which the number is one millisecond."""
+    amount = _value(context, duration)
+    if type(amount) is not int or amount % _DAY_MS == 0:
+        return
+    message = f"a Date moves by whole days, but this is {amount} ms"
+    fix = "write days with their unit, as in `1d`, or convert the Date with `datetime(…)`"
+    edits = []
+    # A larger number is more likely to be seconds or milliseconds.
+    if re.fullmatch(r"[0-9]{1,3}", duration.span.text) and _is_written_here(context, duration):
+        edits.append(Edit(duration.span.end, duration.span.end, "d"))
+    _report(context, duration, message, fix, edits)
+
+
+def _report(context: BodyContext, node: n.Node, message: str, fix: str, edits: list[Edit]) -> None:
+    if not (context.body.is_test and is_caught(context, node)):  # tests provoke errors on purpose
+        context.trap(INVALID_LITERAL, node, context.type(node), message, fix, edits=tuple(edits))
+
+
+def _is_written_here(context: BodyContext, node: n.Node) -> bool:
+    """Return whether an expression is in the text of this body, and not in that of a constant."""
+    body = context.body.root.span
+    return node.span.source == body.source and body.start <= node.span.start < body.end
+
+
+def _value(context: BodyContext, node: n.Node) -> Any:
+    """Return the value of a literal, or of a variable that only ever has one. Else COMPUTED."""
+    match node:
+        case n.Str(type=None) if is_plain(node):
+            return "".join(part for part in node.parts if isinstance(part, str))
+        case n.Int(value) | n.Duration(value) | n.Bool(value):
+            return value
+        case n.ListLit(items):
+            values = [_value(context, item) for item in items]
+            return COMPUTED if COMPUTED in values else values
+        case n.Call("map", args) if len(args) % 2 == 0 and all(map(literal_string, args[::2])):
+            return _options(context, args)
+        case n.Name() if (var := context.scopes.var(node)) and var.origin == "let":
+            lets = (x for x in context.resolution.nodes(context.body) if type(x) is n.Let)
+            declaration = next((x for x in lets if context.scopes.var(x) is var), None)
+            if declaration is not None and var.writes == 1:
+                return _value(context, declaration.value)
+    return COMPUTED
+
+
+def _options(context: BodyContext, entries: Sequence[n.Expr]) -> dict[str | None, Any]:
+    pairs = zip(entries[::2], entries[1::2], strict=True)
+    return {literal_string(key): _value(context, value) for key, value in pairs}

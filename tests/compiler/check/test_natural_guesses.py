@@ -1,0 +1,160 @@
+"""A habit from another language that would give a wrong result gets a warning."""
+
+import pytest
+
+from somac.check import check
+from somac.frontend.catalogue.builtins import BUILTINS
+from somac.frontend.text_edits import apply_edits
+from somac.manifest import Manifest
+from somac.typecheck.rules.literal_parsers import PARSERS
+from somart import App
+from somart.core.errors import SomaError, error_status
+from tests.support.programs import compile_text, load_program
+
+PROGRAM = """cell type User { name: String, team: String }
+const ZONE = "Berlin"
+cell A {
+    on f(s: String, xs: List<Int>, m: Map<String, Int>, users: List<User>) {
+        %s
+    }
+}"""
+ARGUMENTS = ["(", [1, 2], {}, [{"name": "ann", "team": "red"}]]
+
+
+def diagnostics(text):
+    return list(check(load_program(text), Manifest()))
+
+
+def result(text):
+    return App(compile_text(text)).call("A", "f", ARGUMENTS)
+
+
+@pytest.mark.parametrize(
+    ("code", "body"),
+    [
+        ("A502", "distinct(users, u => u.team)"),
+        ("A502", "contains(from_json(s), x => x > 1)"),
+        ("A502", "without(m, users)"),
+        ("A502", "join(xs, xs)"),
+        ("A502", 'redirect("/", { status: 301 })'),
+        ("A502", 'sse(["a", "b"])'),
+        ("A503", 'format_time(0, "UTC", "YYYY-MM-DD")'),
+        ("A503", 'format_time(0, "UTC", "%Q")'),
+        ("A503", 'regex_replace(s, "(a)", "$2")'),
+        ("A503", "from_csv(s, { headers: s })"),
+        ("A503", 'sha256(s, "utf8")'),
+        ("A503", 'split(s, "=", 1)'),
+        ("A503", 'redirect("/", "301")'),
+        ("A503", 'response(200, s, "Content Type", s)'),
+        ("A504", "xs[len(s)] ?? 0"),
+        ("A504", 's[0] ?? ""'),
+        ("A505", "{ ...m, s: 1 }"),
+        ("A505", "let all = {}\nfor x in xs { all = { ...all, x: x * x } }\nall"),
+        ("A505", "reduce(xs, {}, (all, x) => { ...all, x: true })"),
+        ("A506", "let t = 0\nfor x in xs { let t = t + x\nprint(t) }\nt"),
+        ("A506", "let i = 0\nwhile i < 3 { let i = i + 1\nprint(i) }"),
+    ],
+)
+def test_a_wrong_guess_gets_one_warning(code, body):
+    assert [(d.code, d.severity.name) for d in diagnostics(PROGRAM % body)] == [(code, "WARNING")]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'regex_test(s, "^[0-9]{3}{s}") && regex_test(s, "[0-9]{3}")',
+        'format_time(0, "+05:30", "%-d %B, %H:%M")',
+        'parse_time(s, s, "%d.%m.%Y %I:%M %p %z")',
+        'format_number(1, 2, { thousands: ".", decimal: s })',
+        'let zone = ""\nzone = s\ndate(0, zone) + 2d',
+        "m[s] ?? xs.get(0) ?? 0",
+        "[(), 1][0] ?? 0",
+        '[{ ...m, "s": 1 }, { ...m, s: len(s) }, { s: 1 }]',
+        'let name = s\nprint(name)\nmap(users, u => { ...u, name: "x" })',
+        "for x in xs { let x = x + 1\nprint(x) }",
+        'if s != "" { let s = trim(s)\nprint(s) }\ns',
+        'let _ = write_file("a", s)\n1',
+        'contains(markup("<p>"), s)',
+        'let page = trim(s)\ns = markup("<p>{page}</p>")\ns',
+    ],
+)
+def test_similar_code_that_is_right_gets_none(body):
+    assert [d.message for d in diagnostics(PROGRAM % body)] == []
+
+
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        ('format_time(0, "%Y")', "1970"),
+        ("date(2028, 1, 1) + 1", "2028-01-02"),
+        ("xs[5] ?? 7", 7),
+        ("drop(xs, 2)[-1] ?? 7", 7),
+        ("users[3]?.name", None),
+        ("{ ...m, s: (m[s] ?? 0) + 1 }", {"(": 1}),
+        ("let t = 0\nfor x in xs { let t = t + x }\nt", 3),
+        ('let page = markup("<p>")\nuppercase(page)', "<P>"),
+    ],
+)
+def test_the_fix_gives_the_intended_value(body, expected):
+    (warning,) = diagnostics(PROGRAM % body)
+    fixed = apply_edits(PROGRAM % body, warning.edits)
+    assert diagnostics(fixed) == []
+    assert result(fixed) == expected
+
+
+def test_the_fix_makes_a_failed_write_fail(tmp_path):
+    text = PROGRAM % f'write_file("{tmp_path}", s)\n1'
+    (warning,) = diagnostics(text)
+    with pytest.raises(SomaError, match="cannot write the file"):
+        result(apply_edits(text, warning.edits))
+
+
+@pytest.mark.parametrize(
+    ("body", "is_fixed"),
+    [
+        ("file", False),
+        ('response(200, file, "Content-Type", file.content_type)', False),
+        ('response(200, file, "Content-Type", "image/png")', True),
+    ],
+)
+def test_a_file_as_a_response_gets_a_warning(body, is_fixed):
+    text = f'cell A {{ on f(file: File) [PUT "/f"] {{ {body} }} }}'
+    (warning,) = diagnostics(text)
+    assert warning.code == "W420"
+    assert (diagnostics(apply_edits(text, warning.edits)) == []) == is_fixed
+
+
+@pytest.mark.parametrize(
+    ("call", "literal", "computed"),
+    [
+        ("regex_test(s, %s)", '"(?=a)"', "s"),
+        ("let pattern = %s\nregex_split(s, pattern)", '"["', "s"),
+        ("format_time(0, %s)", "ZONE", "s"),
+        ('parse_time("1", "UTC", %s)', '"%-d"', "s"),
+        ("date(%s)", '"01.02.2028"', "s"),
+        ("today() - %s", "1", "len(s)"),
+        ("decimal(1, 2, %s)", '"nearest"', "s"),
+        ("sort(xs, %s)", '"down"', "s"),
+        ('from_csv("name,team", User, { timezone: %s })', '"Paris"', "s"),
+    ],
+)
+def test_an_invalid_literal_is_a_500_and_an_invalid_input_a_422(call, literal, computed):
+    for value, codes, status in ((literal, ["A503"], 500), (computed, [], 422)):
+        text = PROGRAM % (call % value)
+        assert [d.code for d in diagnostics(text)] == codes
+        with pytest.raises(SomaError) as failure:
+            result(text)
+        assert error_status(failure.value) == status
+
+
+def test_each_pattern_format_zone_and_option_has_a_parser():
+    names = "pattern format zone options encoding algorithm rounding order operator status"
+    without_parser = {
+        builtin.name
+        for builtin in BUILTINS.values()
+        for signature in builtin.signatures
+        for position, parameter in enumerate(signature.parameters)
+        if parameter.name in names.split() and position not in PARSERS.get(builtin.name, ())
+    }
+    # The typing rule of `sort_by` checks its directions, and the HTTP client its own options.
+    assert without_parser == {"sort_by", "http_get", "http_request"}
