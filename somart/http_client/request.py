@@ -15,6 +15,7 @@ from ..core.base import limits
 from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
+from ..core.model.http_options import REQUEST_OPTIONS, STREAM_OPTIONS
 from ..core.std.streamed_files import safe_media_type
 from ..core.txn.outcomes.error_values import returned_error
 from ..core.txn.transaction import check_final
@@ -31,24 +32,9 @@ from .client import Cause, ClientRequest, HTTPFailure, send
 from .decoding import body_text
 from .file_bodies import FileSink, outgoing_content
 from .multipart import parts_of
-from .streaming import STREAM_OPTIONS, StreamSink
+from .streaming import StreamSink
 
 CALL = "http_request(method, url, options)"
-OPTIONS = (
-    "headers",
-    "query",
-    "json",
-    "form",
-    "files",
-    "body",
-    "timeout",
-    "redirects",
-    "max_bytes",
-    "file",
-    "as_file",
-    "untrusted",
-    *STREAM_OPTIONS,
-)
 _BODIES = {
     "json": "application/json",
     "form": "application/x-www-form-urlencoded",
@@ -109,8 +95,9 @@ def client_request(method: str, url: str, given: Value) -> ClientRequest:
     if type(given) is not dict:
         raise type_error(f"{CALL} takes the options as a Map")
     for name in given:
-        if name not in OPTIONS:
-            raise type_error(f"{CALL}: unknown option `{name}`; there are {', '.join(OPTIONS)}")
+        if name not in REQUEST_OPTIONS:
+            known = ", ".join(REQUEST_OPTIONS)
+            raise type_error(f"{CALL}: unknown option `{name}`; there are {known}")
     files = parts_of(given["files"]) if given.get("files") else []
     kinds = [name for name in _BODIES if name in given and not (files and name == "form")]
     kinds += ["files"] if files else []

@@ -19,7 +19,6 @@ _PARSERS: dict[str, Callable[[], LineParser | EventParser]] = {
     "on_line": LineParser,
     "on_event": EventParser,
 }
-STREAM_OPTIONS = tuple(_PARSERS)
 
 
 class LambdaFailed(Exception):

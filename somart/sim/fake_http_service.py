@@ -16,8 +16,8 @@ import trio
 from ..core import std
 from ..core.executor.python import handler_call
 from ..core.executor.python.function_loader import call_function
+from ..core.model.http_options import STREAM_OPTIONS
 from ..core.values import Value, text
-from ..http_client.streaming import STREAM_OPTIONS
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
 """The fractions of requests that hang and then fail, that fail without effect, and that take effect

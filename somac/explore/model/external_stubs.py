@@ -25,11 +25,11 @@ from somart.core.executor.app import current_app
 from somart.core.executor.python import handler_call
 from somart.core.executor.python.function_loader import call_function
 from somart.core.http.auth import passwords
+from somart.core.model.http_options import STREAM_OPTIONS
 from somart.core.std.numbers import randomness
 from somart.core.std.times.clock import ClockOverride
 from somart.core.txn.outbox.job_failures import error_of
 from somart.core.values import Value, text
-from somart.http_client.streaming import STREAM_OPTIONS
 
 from ...frontend.catalogue.builtins import BUILTINS, Effect
 from ...resolve.data_flow.rule_reads import PASSED

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from somart.core.errors import SomaError
+from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
 from somart.core.values.response_marker import REDIRECT_STATUSES
 
 COMPUTED = object()
@@ -150,6 +151,14 @@ def _file_encoding(_name: str, encoding: Any) -> None:
     file_encoding(encoding)
 
 
+def _request_options(name: str, options: Any) -> None:
+    known = GET_OPTIONS if name == "http_get" else REQUEST_OPTIONS
+    if type(options) is dict and (unknown := [key for key in options if key not in known]):
+        is_elsewhere = unknown[0] in REQUEST_OPTIONS
+        advice = "`http_request` has it" if is_elsewhere else f"use {', '.join(known)}"
+        raise ValueError(f'{name}: unknown option "{unknown[0]}"; {advice}')
+
+
 def _number_options(name: str, options: Any) -> None:
     if type(options) is dict:
         # A computed separator may differ from the other one, although its default would not.
@@ -198,6 +207,8 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "to_csv": {1: _call([], _HERE)},
     "read_file": {1: _file_encoding},
     "filter_by": {2: _call([], "", _HERE, 0)},
+    "http_get": {1: _request_options},
+    "http_request": {2: _request_options},
     "sort": {1: _order},
     "split": {2: _limit},
     "response": {0: _status},

@@ -46,6 +46,8 @@ def result(text):
         ("A503", 'split(s, "=", 1)'),
         ("A503", 'redirect("/", "301")'),
         ("A503", 'response(200, s, "Content Type", s)'),
+        ("A503", 'http_get("https://a.test", { headers: m })'),
+        ("A503", 'http_request("GET", "https://a.test", { params: m })'),
         ("A504", "xs[len(s)] ?? 0"),
         ("A504", 's[0] ?? ""'),
         ("A505", "{ ...m, s: 1 }"),
@@ -156,5 +158,4 @@ def test_each_pattern_format_zone_and_option_has_a_parser():
         for position, parameter in enumerate(signature.parameters)
         if parameter.name in names.split() and position not in PARSERS.get(builtin.name, ())
     }
-    # The typing rule of `sort_by` checks its directions, and the HTTP client its own options.
-    assert without_parser == {"sort_by", "http_get", "http_request"}
+    assert without_parser == {"sort_by"}  # its typing rule tells directions from further keys

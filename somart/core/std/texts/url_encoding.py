@@ -8,7 +8,7 @@ from ...errors import invalid_value
 from ...validation.codecs import current_codecs
 from ...values.form_fields import form_fields
 from ...values.string_format import excerpt, text
-from ...values.value_types import Value
+from ...values.value_types import Lambda, Value
 
 
 def url_encode(value: Value, *_: Value) -> str:
@@ -20,7 +20,7 @@ def url_encode(value: Value, *_: Value) -> str:
 
 
 def _component(value: Value) -> str:
-    if value is None or type(value) in (list, dict):
+    if value is None or type(value) in (list, dict, Lambda):
         raise invalid_value(f"url_encode: cannot put {excerpt(value)} in a URL")
     try:
         return quote(value if type(value) is bytes else text(value), safe="")

@@ -49,15 +49,16 @@ def redirect(*args: Value) -> dict[str, Value]:
     The status may follow either form.
     """
     status = 302
-    if len(args) > 2:
+    is_status_second = len(args) == 2 and type(args[1]) is int
+    if is_status_second:
+        status = args[1]
+    elif len(args) > 2:
         status = args[2]
-    elif len(args) == 2 and type(args[1]) is int:
-        args, status = args[:1], args[1]
     if type(status) is not int or status not in REDIRECT_STATUSES:
         known = ", ".join(map(str, REDIRECT_STATUSES))
         raise type_error(f"redirect: the status is one of {known}, got {excerpt(status)}")
     address = text(args[0]) if args else "/"
-    if len(args) > 1 and not _LOCAL_PATH.fullmatch(address):
+    if len(args) > 1 and not is_status_second and not _LOCAL_PATH.fullmatch(address):
         address = text(args[1])
     address = CONTROL_CHARACTER.sub(lambda match: f"%{ord(match[0]):02X}", address)
     return {STATUS: status, "_body": "", "Location": address}

@@ -1,0 +1,19 @@
+"""The names of the options of outgoing requests. The compiler and the client both use this."""
+
+GET_OPTIONS = ("timeout", "max_bytes")
+STREAM_OPTIONS = ("on_line", "on_event")
+REQUEST_OPTIONS = (
+    "headers",
+    "query",
+    "json",
+    "form",
+    "files",
+    "body",
+    "timeout",
+    "redirects",
+    "max_bytes",
+    "file",
+    "as_file",
+    "untrusted",
+    *STREAM_OPTIONS,
+)
