@@ -13,7 +13,14 @@ from somart.core.model.query import Comparison, Junction, Split
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.catalogue.builtins import BUILTINS, SETTING, TEXT_SEARCH, Effect
+from ..frontend.catalogue.builtins import (
+    BUILTINS,
+    FURTHER_FORMS,
+    SETTING,
+    TEXT_SEARCH,
+    Effect,
+    std_name,
+)
 from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ..resolve.access.policies import bypasses
 from ..resolve.code.bodies import Body
@@ -40,7 +47,11 @@ from .read_terms import (
 )
 from .stages import Stage
 
-EARLY_BUILTINS = frozenset(name for name, builtin in BUILTINS.items() if builtin.runs_early)
+EARLY_BUILTINS = frozenset(
+    std_name(builtin)
+    for builtin in (*BUILTINS.values(), *FURTHER_FORMS.values())
+    if builtin.runs_early
+)
 
 READING = Effect.READ_SLOT | Effect.READ_STATE
 
@@ -338,7 +349,10 @@ class _Frame:
         if operation is not None and operation.effects & Effect.READ_STATE:
             return self._trace.slots.state(operation, args)
         if isinstance(target, BuiltinCall):
-            return self._builtin(node, target.builtin.name, args)
+            name = target.builtin.name
+            if target.builtin is FURTHER_FORMS.get(name):  # a plan names the function to call
+                name = std_name(target.builtin)
+            return self._builtin(node, name, args)
         if isinstance(target, LocalCall):
             if not isinstance(function := self.variables.get(target.var), Function):
                 raise Unplannable(f"it calls `{target.var.name}`, which may be any lambda")

@@ -77,13 +77,14 @@ def _is_before(node: n.Node, text: str) -> bool:
 
 def _checked_lookup(lookup: n.Method) -> list[Edit]:
     """Return the edit for a literal index. Another may be negative, for which `get` gives `()`."""
-    index, end = lookup.args[0], lookup.span.end
-    if not (isinstance(index, n.Int) and lookup.span.text.endswith(f"[{index.value}]")):
+    index, target, end = lookup.args[0], lookup.target, lookup.span.end
+    if not isinstance(index, n.Int) or index.value < -1:
         return []
-    start = end - len(f"[{index.value}]")
-    if index.value < -1 or lookup.target.span.text != lookup.span.text[: start - end]:
-        return []
-    return [Edit(start, end, ".last" if index.value == -1 else f".get({index.value})")]
+    brackets = f"[{index.value}]"
+    member = ".last" if index.value == -1 else f".get({index.value})"
+    if isinstance(target, n.Field) and target.span == target.target.span:
+        member = f".{target.name}{member}"  # the loader has added it to the name of a List slot
+    return [Edit(end - len(brackets), end, member)] if lookup.span.text.endswith(brackets) else []
 
 
 def _returned_file(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -131,5 +132,8 @@ def _ignored_write(use: BuiltinUse) -> Iterator[Diagnostic]:
         before, after = "require type_of(", ') == "Bool" else 500 "cannot write the file"'
         message = f"`{use.name}` returns an error instead of failing, which is ignored here"
         fix = f"write `{before}{use.name}(…){after}`; `let _ = …` discards it"
-        edits = insert(use.node.span.start, before), insert(use.node.span.end, after)
+        span = use.node.span
+        if span.source.text[: span.start].rstrip().endswith("->"):  # an arm needs a block for it
+            before, after = f"{{ {before}", f"{after} }}"
+        edits = insert(span.start, before), insert(span.end, after)
         yield trap("A507", message, use.node, fix, *edits)

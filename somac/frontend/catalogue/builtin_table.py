@@ -514,13 +514,13 @@ round(number: Number, places: Int) -> Number
 FURTHER_FORM_ROWS = """
 [numbers]
 min(items: List) -> Any
-    one   --C
+    one   E-C
 max(items: List) -> Any
-    one   --C
+    one   E-C
 
 [strings]
 split(text: String, separator: String, limit: Int) -> List
-    -     --C
+    -     E-C
 """
 
 REDIRECT_WITHOUT_FALLBACK_ROW = """

@@ -35,7 +35,7 @@ def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> N
     edits = []
     if name in ("format_time", "parse_time") and position == 1 and "%" in str(values[1]):
         fix = f'the zone comes before the format: `{name}(…, "UTC", "{values[1]}")`'
-        if len(args) == 2 and _is_written_here(context, argument):
+        if len(args) == 2:
             edits.append(Edit(argument.span.start, argument.span.start, '"UTC", '))
     _report(context, argument, message, fix, edits)
 
@@ -49,7 +49,7 @@ def check_date_shift(context: BodyContext, duration: n.Node) -> None:
     fix = "write days with their unit, as in `1d`, or convert the Date with `datetime(…)`"
     edits = []
     # A larger number is more likely to be seconds or milliseconds.
-    if re.fullmatch(r"[0-9]{1,3}", duration.span.text) and _is_written_here(context, duration):
+    if re.fullmatch(r"[0-9]{1,3}", duration.span.text):
         edits.append(Edit(duration.span.end, duration.span.end, "d"))
     _report(context, duration, message, fix, edits)
 
@@ -57,12 +57,6 @@ def check_date_shift(context: BodyContext, duration: n.Node) -> None:
 def _report(context: BodyContext, node: n.Node, message: str, fix: str, edits: list[Edit]) -> None:
     if not (context.body.is_test and is_caught(context, node)):  # tests provoke errors on purpose
         context.trap(INVALID_LITERAL, node, context.type(node), message, fix, edits=tuple(edits))
-
-
-def _is_written_here(context: BodyContext, node: n.Node) -> bool:
-    """Return whether an expression is in the text of this body, and not in that of a constant."""
-    body = context.body.root.span
-    return node.span.source == body.source and body.start <= node.span.start < body.end
 
 
 def _value(context: BodyContext, node: n.Node) -> Any:

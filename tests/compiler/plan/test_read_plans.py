@@ -3,7 +3,10 @@
 import pytest
 
 from somac.load import load_text
+from somac.plan.read_plans import read_plan
 from somac.reports.query_plans import plans_json, plans_text
+from somac.resolve.code.name_resolution import resolve
+from somart.core.model.read_plan import CALL
 
 PROGRAM = """cell type Row { next: String }
 cell A {
@@ -40,6 +43,12 @@ def test_a_handler_reads_in_one_statement(body):
 @pytest.mark.parametrize(("body", "reason"), REASONS.items())
 def test_the_reason_for_more_statements_is_explained(body, reason):
     assert f"A.f reads step by step, because {reason}" in plans_text(program(body), 8)
+
+
+def test_a_plan_computes_a_key_with_the_same_form_of_a_builtin():
+    loaded = program('rows[last(split(k, ":", 2))]')
+    terms = read_plan(loaded, resolve(loaded).handler(loaded.cells[1], "f"))
+    assert {term.detail for term in terms if term.op == CALL} == {"split_limited", "last"}
 
 
 def test_the_obstacle_to_straight_line_code_is_explained():

@@ -41,7 +41,7 @@ cell A {
     on blank() [GET "/blank"] { new_form(Order) }
     on edit(order: Order) [POST "/edit"] { new_form(Order, order, "Europe/Zurich") }
     on taken(form: Form<Order>) [POST "/taken"] {
-        with_error(with_error(form, "Sold out.", form.fields.lines[0]?.count), "Closed.")
+        with_error(with_error(form, "Sold out.", form.fields.lines.get(0)?.count), "Closed.")
     }
     on alerts(form: Form<Alerts>) [POST "/alerts"] { form.value }
     on plain(value: Plain) [POST "/plain"] { value }

@@ -4,11 +4,11 @@ from tests.system.model.features.base import Feature, operation
 
 # A type, a constant, and the text of its stored form.
 DEFAULTS = (
-    ("Int", "idiv(45, 2) - 1min", "-59978"),
+    ("Int", "idiv(max([45, 3]), 2) - 1min", "-59978"),
     ("Float", "1 + 2", "3.0"),
     ("Decimal", "decimal(19.90) * 2", "39.80"),
     ("Bool", 'len("ab") > 1 && !false', "true"),
-    ("String", 'uppercase("tea") + "/{1 + 1}"', "TEA/2"),
+    ("String", 'uppercase(pad_end("te", 3, "a")) + "/{1 + 1}"', "TEA/2"),
     ("UUID", '"0F8FAD5B-D9CB-469F-A165-70867728950E"', "0f8fad5b-d9cb-469f-a165-70867728950e"),
     ("Date", "date(2028, 2, 28) + 1d", "2028-02-29"),
     ("DateTime", '"2028-01-01T01:00:00+01:00"', "2028-01-01T00:00:00.000Z"),
