@@ -96,6 +96,7 @@ def _details(diagnostic: Diagnostic, path: str) -> dict[str, object]:
         "file": span.source.path or path,
         "range": _range(span.source, span.start, span.end),
         "fix": diagnostic.fix or diagnostic.hint or _general_fix(diagnostic),
+        "hint": diagnostic.hint or "",
         "edits": [
             {"range": _range(span.source, edit.start, edit.end), "text": edit.text}
             for edit in diagnostic.edits

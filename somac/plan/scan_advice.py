@@ -20,6 +20,10 @@ _REPORTS = ("count", "distinct", "tally", "fold")
 
 def scan_advice(code: Code, case: Case, plan: Plan) -> str:
     """Return the change that removes the first reason why a query may read all rows."""
+    if case.source.part == "list" and any(_needs_index(stage) for _, stage in case.pipeline.stages):
+        return (
+            "a List slot has no index: store the rows in a Map slot, for example under `next_id()`"
+        )
     for instance, stage in case.pipeline.stages:
         if advice := _for_stage(code, case, instance, stage):
             return advice
@@ -35,6 +39,11 @@ def scan_advice(code: Code, case: Case, plan: Plan) -> str:
             "also compare a field with `==`, such as the owner, or sort by the field of the range"
         )
     return "end the query with `take(n)` and let clients ask for the next page"
+
+
+def _needs_index(stage: Stage) -> bool:
+    is_filter = any(step.name == "filter" for steps in stage.steps for step in steps)
+    return is_filter or bool(stage.keys) or stage.method == TEXT_SEARCH
 
 
 def _for_stage(code: Code, case: Case, instance: Instance, stage: Stage) -> str:

@@ -666,6 +666,7 @@ class BodyChecker:
         found = Type("String", t.JSON_STRING.name if node.value.startswith("{") else "")
         for part in node.parts:
             if isinstance(part, n.Hole) and part.expr and self.context.scopes.runs(part):
+                self.context.interpolated.add(id(part.expr))
                 found = found._replace(declared=self.infer(part.expr).declared or found.declared)
                 check_formatted(self.context, part.expr)
         check_link(self.context, node)

@@ -55,6 +55,7 @@ class BodyContext:
         self.flow = Flow()
         self.narrowing = Narrowing(self.scopes, self.flow, self.declarations, self.type)
         self.mismatches: list[Mismatch] = []
+        self.interpolated: set[int] = set()  # the expressions whose values only become text
         self.untested: set[int] = set()
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results

@@ -55,6 +55,8 @@ def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
         info = BUILTINS.get(handler.name)
         if info is None or yields_to_handlers(context.program, info):
             continue
+        if handler.routes and not _seems_called(context, handler):
+            continue
         if len(handler.params) >= info.min_args:
             yield advice(
                 "A304",
@@ -63,6 +65,18 @@ def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
                 handler,
                 f"rename `on {handler.name}`, or call it as `{cell.name}.{handler.name}(…)`",
             )
+
+
+def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
+    """Return whether any code has a call that fits a handler and does not name its cell."""
+    without_request = context.program.given(handler)  # as a test calls it
+    return any(
+        call.name == handler.name
+        and call.site.text.startswith(handler.name)  # a Map literal is a call of `map` too
+        and (handler.takes(len(call.args)) or without_request.takes(len(call.args)))
+        for body in context.bodies
+        for call in calls(context.resolution.nodes(body))
+    )
 
 
 def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import TEMPLATE_FILLERS
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall
@@ -17,7 +18,6 @@ from ..context import CheckContext, advice
 from ..traps.strings import interpolation_fix
 from .name_errors import NameChecker, UnresolvedName, inside_try
 
-TEMPLATE_FILLERS = ("render", "render_each")
 SHORTEST = 4  # characters; shorter names are often similar by chance
 
 

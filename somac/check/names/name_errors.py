@@ -15,7 +15,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import misspelt, nearest
 from ...frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE, Builtin, Effect
-from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.catalogue.slot_operations import LIST_SLOT, OPERATIONS, slot_kind
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import bare_name, handlers_of, slots_of
 from ...frontend.source import Span
@@ -153,6 +153,9 @@ class NameChecker:
         known = bound | self.program.variants.keys() | self.context.slot_names
         if bare_name(name) in self.context.slot_names:
             hint = f"a slot is not a value: use `{name}.values` or `{name}.get(key)`"
+            slot = self.resolution.find_slot(self.body.cell, name)
+            if slot and slot_kind(slot[1].type.name) is LIST_SLOT:
+                hint = f"read this slot with `{name}.list`, and add to it with `{name}.append(x)`"
             fix = f"call a method of slot '{name}'"
         elif name in BUILTINS or name in self.handlers_below:
             hint = f"a function is not a value: call it as `{name}(…)`"

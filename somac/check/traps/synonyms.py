@@ -138,7 +138,8 @@ def _call(use: BuiltinUse, name: str, *rest: str) -> Edit:
     """Return the edit that calls `name` with the same first argument, and then `rest`."""
     hides = use.context.resolution.handler(use.body.cell, name) is not None
     if BUILTINS[name].late and (
-        hides or may_hold_function(use.body, use.context.nodes(use.body.root), name)
+        hides
+        or may_hold_function(use.context.program, use.body, use.context.nodes(use.body.root), name)
     ):
         raise _NoEquivalent
     first = [] if use.node.piped else _arguments(use)[:1]

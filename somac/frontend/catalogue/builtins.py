@@ -171,6 +171,7 @@ class Builtin(Frozen):
         return tuple("String" if name in FORMATS else name for name in names)
 
 
+TEMPLATE_FILLERS = ("render", "render_each")
 TEXT_SEARCH = "text_search"
 
 ROW_STREAMS = ("stream_csv", "stream_jsonl")

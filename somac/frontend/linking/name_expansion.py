@@ -4,6 +4,7 @@
 
 becomes a call of the handler "Users.find" with the value of `MAX` at the position of `limit`. If
 `ids` is a slot, `ids[0]` becomes `ids.get(0)`. `_label` becomes a lambda that calls that handler.
+The bare name of a List slot becomes `slot.list`.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ from ..expansion.constants import Constants, ConstantScope
 from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..expansion.named_arguments import InvalidArguments, in_position, named_arguments
 from ..expansion.request_arguments import omits_request
+from ..expansion.value_names import value_names
 from ..expansion.variant_names import VariantNames
 from ..program import Program, bare_name, handlers_of, sections, slots_of
 from ..source import Span
@@ -88,6 +90,7 @@ class _CellRewriter:
         self.helper: n.Handler | None = None  # the section, if it is a handler of a test cell
         self.without_request: set[Span] = set()  # the calls in helpers that omit a `Request`
         self.piped: set[Span] = set()  # the calls that get their first argument from a pipe
+        self.whole_lists: set[int] = set()  # the ids of the names that read a whole List slot
         self.unread_types: dict[Span, n.Str] = {}
         self.report = constants.constants.report
 
@@ -104,6 +107,7 @@ class _CellRewriter:
         self.helper = None
         if self.cell.kind == "test" and isinstance(section, n.Handler):
             self.helper = section
+        self.whole_lists = self._whole_lists(section, nodes)
         self.constants.check_variables(nodes)
         self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
         self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
@@ -115,6 +119,20 @@ class _CellRewriter:
                 "E052", f"the type {one.value} is not a value", one, "pass it to `from_json`"
             )
         return self._with_requests(section) if self.is_test or self.helper else section
+
+    def _whole_lists(self, section: n.Section, nodes: Sequence[n.Node]) -> set[int]:
+        # A guard reads a bare slot as a Map, and a workflow has other names, as in `end shipped`.
+        is_code = isinstance(section, n.Handler | n.Test | n.Every | n.After | n.DataRule)
+        # In older editions, "{notes}" is literal text.
+        if not is_code or self.native or not self.program.has.resolved_names:
+            return set()
+        return {
+            id(name)
+            for name in value_names(nodes)
+            if name.name not in self.variables
+            and name.name not in self.program.variants
+            and self._lists_items(n.Field(name, "values"))
+        }
 
     def _expanded(self, node: n.Node) -> n.Node:
         node = self._node(node)
@@ -209,7 +227,10 @@ class _CellRewriter:
         if exact and isinstance(node, n.Assign) and node.op == "/=":
             quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
             return n.Assign(node.name, "=", quotient, span=node.span)
-        return self.constants.substitute(node)
+        node = self.constants.substitute(node)
+        if isinstance(node, n.Name) and id(node) in self.whole_lists:
+            return n.Field(node, "list", span=node.span)
+        return node
 
     def _lists_items(self, node: n.Field | n.Method) -> bool:
         """Return whether a node is `values` of a List slot that is not used as a Map."""

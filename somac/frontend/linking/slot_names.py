@@ -16,11 +16,11 @@ from .. import nodes as n
 from ..ast_walk import N, bound_names, rewrite, walk
 from ..declarations.foreign_keys import ARROW, REFERENCES
 from ..declarations.identity_handlers import FIRST_LOGIN
+from ..expansion.value_names import IMPLICIT_VARIABLES
 from ..program import Program, bare_name, handlers_of, slots_of
 
 _QUALIFIED = re.compile(r"(?:\w+\.)?[A-Z]\w*\s*\.([a-z_]\w*)")
 """`Shop.items` or `shop.Shop.items`. The name of a variant or a type is capitalized."""
-_IMPLICIT_VARIABLES = ("caller", "result")
 
 
 def with_slot_names(program: Program) -> Program:
@@ -128,7 +128,7 @@ class _SlotNames:
         return not (is_slot or self._is_variable(name))
 
     def _is_variable(self, name: str) -> bool:
-        return name in _IMPLICIT_VARIABLES or any(name in bound_names(x) for x in self._nodes)
+        return name in IMPLICIT_VARIABLES or any(name in bound_names(x) for x in self._nodes)
 
     def _is_slot(self, node: n.Field, owner: str) -> bool:
         if not self._is_cell(owner) or node.name in self._program.sums.get(owner, ()):

@@ -37,6 +37,7 @@ class InvalidSyntax(Exception):
 
 
 Operand = tuple[n.Expr, int, int]  # with start and end offsets, including parentheses
+_PATTERN_ESCAPES = frozenset("dDsSwWbBpPAz.+*?^$|()[]-/")
 _CONFLICT = 409  # the status of a `require` that names none
 _BLOCK_LIKE = re.compile(r"\{\s*\w*\s*\}")
 
@@ -1348,6 +1349,8 @@ class AstBuilder:
         except InvalidEscape as invalid:
             escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
             hint = r"the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`"
+            if word(escape)[1:] in _PATTERN_ESCAPES:
+                hint = r'write a pattern as a raw string, as in `"""^\d+$"""`, or double each `\`'
             shown = word(escape) if word(escape).isprintable() else "\\"
             raise self.reject("E005", f"invalid escape `{shown}`", escape, hint) from None
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from somart.core.values.scalars import SPELLINGS
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.lazy_dataclass import Frozen
@@ -385,7 +387,10 @@ class _BodyEnvironment(Frozen):
     def calls_variable(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)
         if _is_late(target):  # `let last = last(xs)` does not shadow `last(ys)`.
-            return may_hold_function(self.body, self.resolution.written(self.body.root), call.name)
+            if call.args == (n.Name(call.name),):  # `date(date)` converts the variable
+                return False
+            nodes = self.resolution.written(self.body.root)
+            return may_hold_function(self.resolution.program, self.body, nodes, call.name)
         return isinstance(target, UnresolvedCall)
 
 
@@ -393,12 +398,16 @@ def _is_late(target: Target) -> bool:
     return isinstance(target, BuiltinCall) and target.builtin.late
 
 
-def may_hold_function(body: Body, nodes: Sequence[n.Node], name: str) -> bool:
+def may_hold_function(program: Program, body: Body, nodes: Sequence[n.Node], name: str) -> bool:
     """Return whether a variable called `name` may hold a function anywhere in the body."""
     params = () if body.handler is None else body.handler.params
-    return any(param.name == name and param.type.name not in _TYPES for param in params) or any(
-        _binds_function(node, name) for node in nodes
-    )
+    if any(param.name == name and not _is_data(program, param.type.name) for param in params):
+        return True
+    return any(_binds_function(node, name) for node in nodes)
+
+
+def _is_data(program: Program, type_name: str) -> bool:
+    return any(type_name in names for names in (_TYPES, SPELLINGS, program.records, program.sums))
 
 
 def _binds_function(node: n.Node, name: str) -> bool:

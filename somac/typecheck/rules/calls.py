@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import ROW_STREAMS
+from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS
 from ...frontend.declarations.migrations import result_label
 from ...resolve.access.audiences import audience_of
 from ...resolve.annotations.routes import ERROR_HANDLER
@@ -68,7 +68,10 @@ def call(context: BodyContext, node: n.Call) -> Type:
         if context.has.sound_inference and any(
             one.kind not in ("Lambda", "Any") for one in function.options
         ):
-            return context.reject(node, f"cannot call a value of type {function}", "use a lambda")
+            fix = "use a lambda"
+            if name in BUILTINS:
+                fix = f"rename the variable '{name}', which hides the builtin"
+            return context.reject(node, f"cannot call a value of type {function}", fix)
         if any(option.stored for option in function.options):
             context.facts.stored_calls.add(id(node))
         return context.call_lambda(function, given, False)

@@ -87,7 +87,8 @@ def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
     if right.kind == "Shape" and not right.fields:  # `?? map()` makes every field `()`
         right = left.present if left.kind == "Map" else t.MAP
     fits_any = right.dynamic or right.kind == "Unit" or right.name == t.RESPONSE.name
-    if not (left.dynamic or fits_any or _are_related(left, right)):
+    is_label = right.kind == "String" and id(node) in context.interpolated  # "{stars ?? "none"}"
+    if not (left.dynamic or fits_any or is_label or _are_related(left, right)):
         message = f"the sides of `??` have unrelated types, {left.present} and {right}"
         fix = conversion(right, left.present)
         if right.kind == "Bool" and isinstance(node.right, n.Binary):

@@ -49,7 +49,7 @@ def test_only_warnings() -> None:
 def test_json_keeps_prefixes_and_counts_notes() -> None:
     report = json.loads(json_report([ERROR, NOTE, PROVEN]))
     for entry in (*report["errors"], *report["warnings"]):
-        for key in ("code", "severity", "file", "range", "edits"):
+        for key in ("code", "severity", "file", "range", "hint", "edits"):
             del entry[key]
     assert report == {
         "error_count": 1,

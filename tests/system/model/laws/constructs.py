@@ -117,7 +117,7 @@ def list_slots(program, rng):
     program.add_slot("ledger", f"List<{value}>", cell=cell)
     body = 'ledger.append(«value»)\nrequire «items.has($key)» else 409 "rolled back"\nledger.len'
     program.add_route("POST note", {**program.key, "value": value}, body, cell=cell, weight=5)
-    reads = ["«ledger.list»", "«ledger.values»", "««ledger.list» |> reverse() |> take(2)»"]
+    reads = ["«ledger.list»", "«ledger.values»", "««ledger» |> reverse() |> take(2)»"]
     if value == "Draft" and TYPES[program.fields[0].type].is_ordered:
         reads.append('««ledger.values» |> sort_by("f0") |> take(2)»')
     if value in TYPES and TYPES[value].is_number:
