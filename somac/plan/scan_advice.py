@@ -20,7 +20,8 @@ _REPORTS = ("count", "distinct", "tally", "fold")
 
 def scan_advice(code: Code, case: Case, plan: Plan) -> str:
     """Return the change that removes the first reason why a query may read all rows."""
-    if case.source.part == "list" and any(_needs_index(stage) for _, stage in case.pipeline.stages):
+    is_list = case.source.part == "list"
+    if is_list and any(_needs_index(stage) for _, stage in case.pipeline.stages):
         return (
             "a List slot has no index: store the rows in a Map slot, for example under `next_id()`"
         )
@@ -30,6 +31,8 @@ def scan_advice(code: Code, case: Case, plan: Plan) -> str:
     if any(step.name in ("filter", "flatten") for step in plan.tail):
         return "put each `filter` before `map`, `flatten` and `drop`"
     if plan.tail and plan.tail[-1].name in _REPORTS:
+        if is_list:
+            return "keep a running total in a slot"
         return (
             "also filter by a key such as the customer or by a range with two ends, keep a"
             " running total in a slot"

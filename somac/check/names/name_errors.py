@@ -408,7 +408,8 @@ class NameChecker:
             hint, fix = f"`{name}` is a function, not a method", f"write `value |> {name}(…)`"
             near = None
         found = self._error("E204", f"unknown method '{name}'", node, fix, hint).about(name, near)
-        yield _with_hint(found, None if name in self.handlers_below else library_hint(name))
+        foreign = None if name in self.handlers_below else library_hint(f"value.{name}", name)
+        yield _with_hint(found, foreign)
 
     def _has_unknown_root(self, node: n.Node) -> bool:
         """Return whether a member chain starts with an undefined name, as in `console.log(x)`."""
@@ -437,6 +438,8 @@ def _module_hint(node: n.Node) -> Hint | None:
     module, *members = call[0].split(".")
     if module == "String":  # Elixir's module, not a conversion
         return library_hint(*members)
+    if module == "Object":
+        return library_hint(*members, module)
     # A lower-case name before a method is more likely an undeclared variable than a module.
     return library_hint(module, *(members if module in _MODULES or module.istitle() else ()))
 
