@@ -56,7 +56,7 @@ def test_a_stage_gets_the_piped_value_first():
 @pytest.mark.parametrize(
     ("code", "code_of_error", "located"),
     [
-        ("xs |> reverse() |> shuffle() |> len()", "E202", "shuffle()"),
+        ("xs |> reverse() |> scramble() |> len()", "E202", "scramble()"),
         ("xs |> len() |> twice(1) |> abs()", "E203", "twice(1)"),
         ("xs |> reverse() |> twice() |> abs()", "A370", "reverse()"),
         ("1 |> (xs |> take())", "E206", "take()"),
