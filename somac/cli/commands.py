@@ -448,7 +448,7 @@ def props() -> None:
 @app.command()
 def explain(
     code: Annotated[
-        list[str],
+        str,
         typer.Argument(
             help="A diagnostic (E012), a name (split, require, File, rate_limit, serve.port),"
             " a topic (pagination), or a line with a query (app.cell:41)."
@@ -456,12 +456,15 @@ def explain(
             autocompletion=explain_topics,
         ),
     ],
+    words: Annotated[
+        list[str] | None, typer.Argument(help="The further words of a topic.", show_default=False)
+    ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print the plans as JSON.")] = False,
 ) -> None:
     """Look up a word in the manual, or show a query plan."""
     from .source_commands.inspect_commands import explain_code
 
-    _done(explain_code(" ".join(code), as_json))
+    _done(explain_code(" ".join([code, *(words or ())]), as_json))
 
 
 @app.command()
