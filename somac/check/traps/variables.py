@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
 
@@ -19,9 +20,9 @@ from .findings import trap
 def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Check the declarations and the literals of Maps in one body."""
     variables = _Variables(context, body)
-    names = [var.name for var in variables.scopes.all_variables]
+    names = Counter(var.name for var in variables.scopes.all_variables)
     for node in context.resolution.nodes(body):
-        if type(node) is n.Let and names.count(node.name) > 1:
+        if type(node) is n.Let and names[node.name] > 1:
             yield from _shadowing_let(variables, node)
         elif type(node) is n.Call and node.name in ("map", "with"):
             first = 1 if node.name == "with" else 0

@@ -13,7 +13,7 @@ from typing import Any
 
 from ...frontend import nodes as n
 from ...frontend.text_edits import Edit
-from ...resolve.code.call_syntax import is_plain, literal_string
+from ...resolve.code.call_syntax import is_plain, options
 from ..context import BodyContext
 from ..findings import INVALID_LITERAL
 from .builtin_arguments import is_caught
@@ -61,24 +61,23 @@ def _report(context: BodyContext, node: n.Node, message: str, fix: str, edits: l
 
 def _value(context: BodyContext, node: n.Node) -> Any:
     """Return the value of a literal, or of a variable that only ever has one. Else COMPUTED."""
+    var = context.scopes.var(node) if isinstance(node, n.Name) else None
+    if var is not None and var.origin == "let" and var.writes == 1:
+        for declaration in context.resolution.nodes(context.body):
+            if type(declaration) is n.Let and context.scopes.var(declaration) is var:
+                return _literal(declaration.value)
+    return _literal(node)
+
+
+def _literal(node: n.Node) -> Any:
     match node:
         case n.Str(type=None) if is_plain(node):
             return "".join(part for part in node.parts if isinstance(part, str))
         case n.Int(value) | n.Duration(value) | n.Bool(value):
             return value
         case n.ListLit(items):
-            values = [_value(context, item) for item in items]
+            values = list(map(_literal, items))
             return COMPUTED if COMPUTED in values else values
-        case n.Call("map", args) if len(args) % 2 == 0 and all(map(literal_string, args[::2])):
-            return _options(context, args)
-        case n.Name() if (var := context.scopes.var(node)) and var.origin == "let":
-            lets = (x for x in context.resolution.nodes(context.body) if type(x) is n.Let)
-            declaration = next((x for x in lets if context.scopes.var(x) is var), None)
-            if declaration is not None and var.writes == 1:
-                return _value(context, declaration.value)
+        case n.Call("map"):
+            return {key: _literal(option) for key, option in options((node,)).items()} or COMPUTED
     return COMPUTED
-
-
-def _options(context: BodyContext, entries: Sequence[n.Expr]) -> dict[str | None, Any]:
-    pairs = zip(entries[::2], entries[1::2], strict=True)
-    return {literal_string(key): _value(context, value) for key, value in pairs}

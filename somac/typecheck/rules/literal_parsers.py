@@ -12,7 +12,6 @@ from datetime import UTC, datetime
 from typing import Any
 
 from somart.core.errors import SomaError
-from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
 from somart.core.values.response_marker import REDIRECT_STATUSES
 
 COMPUTED = object()
@@ -152,6 +151,8 @@ def _file_encoding(_name: str, encoding: Any) -> None:
 
 
 def _request_options(name: str, options: Any) -> None:
+    from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
+
     known = GET_OPTIONS if name == "http_get" else REQUEST_OPTIONS
     if type(options) is dict and (unknown := [key for key in options if key not in known]):
         is_elsewhere = unknown[0] in REQUEST_OPTIONS
