@@ -117,8 +117,12 @@ class CallContext:
     checked_passwords: dict[tuple[str, str], bool]
     """Set by the first `check_password`, so that a rerun does not hash again."""
 
+    awaited_user: str | None
+    """Set while the call restarts to fetch the revocations of this user."""
+
     __slots__ = (
         "audience",
+        "awaited_user",
         "began",
         "by",
         "caller",

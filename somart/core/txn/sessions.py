@@ -156,12 +156,21 @@ class SessionRegistry:
         )
 
     def _generation(self, transaction: Transaction, key: str) -> int:
+        call = transaction.cause
+        awaited = getattr(call, "awaited_user", None)
         try:
-            return self._read(transaction, key)
+            generation = self._read(transaction, key)
         except NotFetched:
             if transaction.final or isinstance(transaction, ReadOnlyTransaction):
                 return self._clock()  # a restart for the row would repeat an external effect
+            if awaited not in (None, key):
+                return self._clock()  # each run draws another name, as in `sign_in(uuid())`
+            if call is not None:
+                call.awaited_user = key
             raise
+        if call is not None and awaited == key:
+            call.awaited_user = None
+        return generation
 
     def _read(self, transaction: Transaction, key: str) -> int:
         entry = None if self.table is None else transaction.get(self.table, key)

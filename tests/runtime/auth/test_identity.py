@@ -11,6 +11,7 @@ from trio.testing import MemoryReceiveStream, MockClock, wait_all_tasks_blocked
 from somac.cli import run_command
 from somac.manifest import parse_manifest
 from somart.core.base.limits import STREAM_ACCESS_SECONDS
+from somart.core.context.call_context import CallContext
 from somart.core.errors import SomaError
 from somart.core.http.auth.api_keys import new_key, parse_keys
 from somart.core.http.messages.message import Request
@@ -217,9 +218,31 @@ def test_a_login_after_an_external_effect_does_not_restart(served):
         raise NotFetched(None)
 
     sessions = served.app.sessions
-    assert sessions.start(SimpleNamespace(get=remote, final=True), "ann", ()).generation > 0
+    assert (
+        sessions.start(SimpleNamespace(get=remote, cause=None, final=True), "ann", ()).generation
+        > 0
+    )
     with pytest.raises(NotFetched):
-        sessions.start(SimpleNamespace(get=remote, final=False), "ann", ())
+        sessions.start(SimpleNamespace(get=remote, cause=None, final=False), "ann", ())
+
+
+def test_a_call_restarts_for_each_user_unless_it_draws_their_names(served):
+    fetched = set()
+
+    def remote(_table, key):
+        if key not in fetched:
+            fetched.add(key)
+            raise NotFetched(None)
+
+    transaction = SimpleNamespace(get=remote, cause=CallContext("A", "join"), final=False)
+    start = served.app.sessions.start
+    for user in ("ann", "bob"):
+        with pytest.raises(NotFetched):
+            start(transaction, user, ())
+        assert start(transaction, user, ()).generation == 0
+    with pytest.raises(NotFetched):
+        start(transaction, "a drawn id", ())
+    assert start(transaction, "another drawn id", ()).generation > 0
 
 
 @pytest.mark.slow
