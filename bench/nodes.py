@@ -21,6 +21,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from request_costs import cpu_seconds, print_row, running_rig, wait_for
 
 from bench.grown.dataset import NOTE_BYTES, Dataset, Sampler
+from bench.grown.generator import write_base
 from bench.search.notes import log_in
 
 ORGANISATIONS = 16
@@ -149,7 +150,7 @@ class Cluster:
 
 
 def write_project(rig, name, edits):
-    rig.soma("new", name, "--template", "product")
+    write_base(rig.folder / name)
     program = rig.folder / name / "main.cell"
     source = program.read_text()
     for old, new in (KEYED_BY_ORGANISATION | edits).items():

@@ -1,4 +1,4 @@
-"""Write the reference product: the product starter, the modules in product/, and generated ones.
+"""Write the reference product: the modules in base/ and product/, and generated ones.
 
     python bench/grown/generator.py FOLDER MODULES
 
@@ -15,7 +15,6 @@ from pathlib import Path
 from string import Template
 
 HERE = Path(__file__).resolve().parent
-STARTER = HERE.parents[1] / "somac" / "starters" / "product"
 PACKAGE = "x"
 """The name of the project, and of the Python package that `soma build` makes of it."""
 
@@ -33,9 +32,9 @@ FIELDS = [
 ]
 
 
-def write_starter(folder):
-    """Write the program that `soma new --template product` creates."""
-    shutil.copytree(STARTER, folder, dirs_exist_ok=True)
+def write_base(folder):
+    """Write accounts, organisations and notes: a product starter that stays as it was measured."""
+    shutil.copytree(HERE / "base", folder, dirs_exist_ok=True)
     _replace(Path(folder, "soma.toml"), "{name}", f'"{PACKAGE}"\nimport_name = "{PACKAGE}"')
 
 
@@ -44,7 +43,7 @@ def grow(folder, modules):
     if not 0 <= modules <= len(NOUNS):
         raise ValueError(f"the number of modules must be from 0 to {len(NOUNS)}, not {modules}")
     folder = Path(folder)
-    write_starter(folder)
+    write_base(folder)
     shutil.copytree(HERE / "product", folder, dirs_exist_ok=True)
     _replace(folder / "main.cell", "use lib::orgs\n", "use lib::orgs\nuse erp\n")
 
@@ -70,7 +69,7 @@ def _render(template, values):
 def _replace(path, old, new):
     text = path.read_text("utf-8")
     if old not in text:
-        raise ValueError(f"the starter's {path.name} no longer contains {old!r}")
+        raise ValueError(f"{path.name} no longer contains {old!r}")
     path.write_text(text.replace(old, new), "utf-8")
 
 

@@ -31,6 +31,7 @@ sys.path += [str(ROOT), str(ROOT / "bench")]
 from request_costs import Meter, cpu_seconds, print_row, running_rig, wait_for  # noqa: E402
 
 from bench.grown.dataset import PASSWORD, Dataset, email_of  # noqa: E402
+from bench.grown.generator import write_base  # noqa: E402
 
 ORG = 1
 TYPED_WORD = "contract"
@@ -91,7 +92,7 @@ def load(rig, options):
     if options.project:
         shutil.copytree(options.project, rig.folder / "product")
     else:
-        rig.soma("new", "product", "--template", "product")
+        write_base(rig.folder / "product")
     write_rows(rig.folder, options.scale)
     for storage in (), ("--database", rig.database("soma")):
         rig.soma("import", "product", "tenant", "--defer-rules", *storage)

@@ -1,9 +1,13 @@
-"""Mistakes in the product starter widen its recorded table, and harmless edits leave it alone."""
+"""Mistakes in a product starter widen its recorded table, and harmless edits leave it alone.
+
+The edits go into the fixed starter of the benchmarks, which is smaller than the current one.
+"""
 
 import shutil
 
 import pytest
 
+from bench.grown.generator import write_base
 from somac.input_files import access_path
 from somac.load import load
 from somac.manifest import load_manifest
@@ -80,7 +84,7 @@ MISTAKES = {
 @pytest.fixture(scope="module")
 def starter(tmp_path_factory):
     folder = tmp_path_factory.mktemp("starter") / "app"
-    call_soma("new", folder, "--template", "product").check()
+    write_base(folder)
     return folder
 
 
@@ -96,8 +100,9 @@ def table_at(path):
     return access_table(load(str(path)).program, load_manifest(str(path))[0])
 
 
-def test_the_recorded_tables_are_current(starter):
-    for path in (starter / MAIN, ROOT / "examples/helpdesk/main.cell"):
+def test_the_recorded_tables_are_current(tmp_path):
+    call_soma("new", tmp_path, "--template", "product").check()
+    for path in (tmp_path / MAIN, ROOT / "examples/helpdesk/main.cell"):
         assert file_text(table_at(path)) == access_path(path).read_text()
 
 

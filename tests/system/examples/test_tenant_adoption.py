@@ -1,4 +1,4 @@
-"""The product starter and the help desk open the data that they had before declaring a tenant.
+"""An earlier starter and the help desk open the data that they had before declaring a tenant.
 
 The archive has a database for each. Soma 0.6.0 wrote it with its own version of the program,
 by `soma run earlier.cell fill`.
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.grown.generator import write_starter
+from bench.grown.generator import write_base
 from tests.support.commands import run_soma
 from tests.system.examples.helpdesk_service import FOLDER
 
@@ -48,7 +48,7 @@ PROGRAMS = {
 def test_a_member_reads_and_writes_only_the_earlier_rows_of_her_tenant(name, tmp_path):
     folder = tmp_path / name
     if name == "starter":
-        write_starter(folder)
+        write_base(folder)
     else:
         shutil.copytree(FOLDER, folder, ignore=shutil.ignore_patterns(".soma_data"))
         shutil.copy(folder / ".env.test", folder / ".env")
