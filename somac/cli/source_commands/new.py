@@ -114,6 +114,8 @@ def _write(folder: Path, template: str) -> None:
     source = STARTERS / template
     _write_manifest(folder, (source / "soma.toml").read_text("utf-8"))
     for file in source.rglob("*"):
+        if file.suffix == ".pyc":  # pip compiles a starter's Python files
+            continue
         if file.is_file() and file.name not in ("soma.toml", "README.md"):
             copy = folder / file.relative_to(source)
             copy.parent.mkdir(parents=True, exist_ok=True)

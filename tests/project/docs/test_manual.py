@@ -85,10 +85,12 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         if page.name not in ("editions.md", "diagnostics.md")
         for block in fences(page)
-        # A test file is no program. The commands of its page check it together with one.
-        if block.kind == "soma" and not block.title.startswith("tests/")
+        # A test file or a migration is no program. The commands of its page check it with one.
+        if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))
     }
     shutil.copytree(STARTER / "lib", tmp_path / "lib")
+    for module in STARTER.glob("*.py"):
+        shutil.copy(module, tmp_path)
     (tmp_path / "migrations").mkdir()
     for block in (block for page in USER_PAGES for block in fences(page)):
         is_library = block.kind == "soma" and block.title.startswith("lib/")

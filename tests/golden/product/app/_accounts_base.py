@@ -7,21 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import (
-    Cell,
-    Lambda,
-    PolicySpec,
-    RulePart,
-    RuleRead,
-    RuleSpec,
-    ScaleSpec,
-    Value,
-    handler,
-    ops,
-    read_ahead,
-    std,
-)
-from .types import Account
+from ._somart import Cell, Lambda, PolicySpec, ScaleSpec, Value, handler, ops, read_ahead, std
+from .types import Account, EmailChange
 
 if TYPE_CHECKING:
     from .accounts import Accounts
@@ -35,7 +22,16 @@ class _AccountsBase(Cell):
 
     soma_name = "Accounts"
     soma_stores = True
-    soma_loops = ("set_password", "login", "roles_of")
+    soma_loops = (
+        "set_password",
+        "login",
+        "change_password",
+        "change_email",
+        "delete_account",
+        "start_session",
+        "end_sessions",
+        "user_with",
+    )
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_migrations = ()
     soma_policies = (
@@ -45,7 +41,20 @@ class _AccountsBase(Cell):
             ("read", "insert", "update", "delete"),
             method="_policy_1_accounts",
             keyed=True,
-            condition="email == caller.user",
+            events=True,
+            condition="user == caller.user",
+            fields=(),
+            of_caller=("user",),
+            clauses=(("user",), ("104e085952d6",)),
+        ),
+        PolicySpec(
+            "users change their own address",
+            "email_changes",
+            ("read", "insert", "update", "delete"),
+            method="_policy_2_email_changes",
+            keyed=True,
+            events=True,
+            condition="user == caller.user",
             fields=(),
             of_caller=("user",),
             clauses=(("user",), ("104e085952d6",)),
@@ -54,34 +63,17 @@ class _AccountsBase(Cell):
             "nobody sees a link",
             "token_hashes",
             ("read", "insert", "update", "delete"),
-            method="_policy_2_token_hashes",
+            method="_policy_3_token_hashes",
             uses=(),
+            events=True,
             condition="false",
             fields=(),
             clauses=(("user",), ("6447cf0f1189",)),
         ),
     )
-    soma_rules = (
-        RuleSpec(
-            "rule",
-            "an account is stored under its address",
-            "e274b217d48e",
-            (
-                RulePart(
-                    "_rule_1",
-                    reads=(
-                        RuleRead("Accounts.accounts", uses=()),
-                        RuleRead("Accounts.accounts", uses=("", "email")),
-                    ),
-                    over="keys",
-                ),
-            ),
-            enforced=False,
-        ),
-    )
     soma_handler_facts = {
         "request_link": {"memory_only": True, "runs_as": "system"},
-        "mail_link": {"responses": ("500", "502"), "inner": True},
+        "mail_link": {"responses": ("200 text/html",), "inner": True},
         "mail_link_done": {
             "memory_only": True,
             "inner": True,
@@ -89,10 +81,12 @@ class _AccountsBase(Cell):
             "runs_as": "caller",
         },
         "mail_link_failed": {"inner": True, "changes": False},
-        "set_password": {"responses": ("400",), "requests": ("req",), "runs_as": "system"},
-        "login": {"responses": ("401",), "runs_as": "system"},
-        "roles_of": {"inner": True, "changes": False},
-        "end_sessions": {"inner": True},
+        "set_password": {
+            "responses": ("400", "401", "422"),
+            "requests": ("req",),
+            "runs_as": "system",
+        },
+        "login": {"responses": ("401",), "requests": ("req",), "runs_as": "system"},
         "logout": {},
         "me": {
             "responses": ("401",),
@@ -104,66 +98,255 @@ class _AccountsBase(Cell):
             "straight_line": True,
             "changes": False,
         },
+        "change_password": {
+            "responses": ("401", "403", "422"),
+            "requests": ("req",),
+            "runs_as": "caller",
+        },
+        "request_email_change": {
+            "responses": ("401", "403"),
+            "requests": ("req",),
+            "affinity": {"accounts": "req.user"},
+            "runs_as": "caller",
+        },
+        "mail_confirmation": {"responses": ("200 text/html",), "inner": True},
+        "mail_confirmation_done": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"email_changes": "user"},
+            "runs_as": "caller",
+        },
+        "mail_confirmation_failed": {"inner": True, "changes": False},
+        "change_email": {
+            "responses": ("400", "401", "409"),
+            "requests": ("req",),
+            "runs_as": "caller",
+        },
+        "delete_account": {
+            "returns": "Bool",
+            "inferred": True,
+            "responses": ("401", "403", "409"),
+            "requests": ("req",),
+            "affinity": {
+                "accounts": "req.user",
+                "orgs": "req.user",
+                "invitations": "",
+                "token_hashes": "",
+                "email_changes": "req.user",
+            },
+            "runs_as": "caller",
+        },
+        "start_session": {
+            "responses": ("401",),
+            "requests": ("req",),
+            "inner": True,
+            "runs_as": "caller",
+        },
+        "revoke_access": {
+            "returns": "Bool",
+            "inferred": True,
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"token_hashes": "email", "email_changes": "user"},
+            "runs_as": "system",
+        },
+        "end_sessions": {
+            "responses": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": ""},
+        },
+        "reauthenticate": {
+            "responses": ("401", "403"),
+            "inner": True,
+            "affinity": {"accounts": "user"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "checked_hash": {"responses": ("422",), "inner": True, "changes": False},
+        "is_common": {"inner": True, "changes": False},
+        "notify": {"memory_only": True, "inner": True, "runs_as": "caller"},
+        "account_of": {
+            "responses": ("401",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": "user"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "email_of": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": "user"},
+            "runs_as": "system",
+            "changes": False,
+        },
+        "user_with": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": ""},
+            "runs_as": "system",
+            "changes": False,
+        },
         "_policy_1_accounts": {"requests": ("caller",), "inner": True, "changes": False},
-        "_policy_2_token_hashes": {"requests": ("caller",), "inner": True, "changes": False},
+        "_policy_2_email_changes": {"requests": ("caller",), "inner": True, "changes": False},
+        "_policy_3_token_hashes": {"requests": ("caller",), "inner": True, "changes": False},
     }
     if TYPE_CHECKING:
         app: App
 
-    async def _rule_1(self: Accounts, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
+    def soma_query_user_with_accounts(self: Accounts, address: Value) -> Value:
+        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell:186"""
+        _value_2: Value = std.slot_query(self.accounts, "keys")
 
-        async def _step(email: Value) -> Value:
-            account = await self.accounts.get(email)
-            return account is None or account["email"] == email
+        async def _step(user: Value) -> Value:
+            _value: Value
+            _subject: Value = await self.accounts.get(user)
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = the_value["email"]
+            return ops.eq(_value, address)
 
-        return await std.all_async(_value, Lambda("email", _step, batched=True))
+        return (
+            _value_2.filter(Lambda("user", _step, batched=True))
+            .joining(
+                std.Join(
+                    "|key:String",
+                    self.accounts,
+                    position=None,
+                    condition=std.Comparison(".email:String", "==", address),
+                    is_exact=True,
+                )
+            )
+            .first()
+        )
+
+    @handler("_policy_1_accounts", "caller: Request", "user: String", "_: Account", returns="Bool")
+    def _policy_1_accounts(self: Accounts, caller: Value, user: str, _2: Account) -> bool:
+        """on _policy_1_accounts(caller: Request, user: String, _: Account) — accounts.cell:24"""
+        return ops.typed(ops.eq(user, ops.entry(caller, "user")))
 
     @handler(
-        "_policy_1_accounts", "caller: Request", "email: String", "account: Account", returns="Bool"
+        "_policy_2_email_changes",
+        "caller: Request",
+        "user: String",
+        "_: EmailChange",
+        returns="Bool",
     )
-    def _policy_1_accounts(self: Accounts, caller: Value, email: str, account: Account) -> bool:
-        """on _policy_1_accounts(caller: Request, email: String, account: Account) — accounts.cell:20"""
-        return ops.typed(email == ops.entry(caller, "user"))
+    def _policy_2_email_changes(self: Accounts, caller: Value, user: str, _2: EmailChange) -> bool:
+        """on _policy_2_email_changes(caller: Request, user: String, _: EmailChange) — accounts.cell:25"""
+        return ops.typed(ops.eq(user, ops.entry(caller, "user")))
 
     @handler(
-        "_policy_2_token_hashes", "caller: Request", "_row_key: Any", "hash: String", returns="Bool"
+        "_policy_3_token_hashes", "caller: Request", "_row_key: Any", "hash: String", returns="Bool"
     )
-    def _policy_2_token_hashes(self: Accounts, caller: Value, _row_key: Value, hash_: str) -> bool:
-        """on _policy_2_token_hashes(caller: Request, _row_key: Any, hash: String) — accounts.cell:21"""
+    def _policy_3_token_hashes(self: Accounts, caller: Value, _row_key: Value, hash_: str) -> bool:
+        """on _policy_3_token_hashes(caller: Request, _row_key: Any, hash: String) — accounts.cell:26"""
         return False
 
     def soma_straight_me(self: Accounts, soma_rows: std.Snapshot, req: Value) -> Value:
-        _subject: Value = soma_rows[self.accounts].get(ops.entry(req, "user"))
+        return self.app.codecs.returned(
+            std.merge(
+                {"id": ops.entry(req, "user")},
+                std.with_(self.soma_straight_account_of(soma_rows, ops.entry(req, "user"))),
+            ),
+            "Profile",
+            "me",
+        )
+
+    def soma_straight_account_of(self: Accounts, soma_rows: std.Snapshot, user: Value) -> Value:
+        _subject: Value = soma_rows[self.accounts].get(user)
         the_value = _subject
         if the_value is None:
             raise ops.rejected(401, "This account no longer exists.")
-        return self.app.codecs.returned(the_value, "Profile", "me")
+        return the_value
+
+    def soma_straight_email_of(self: Accounts, soma_rows: std.Snapshot, user: Value) -> Value:
+        _value: Value
+        _subject: Value = soma_rows[self.accounts].get(user)
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["email"]
+        return _value if _value is not None else ""
 
     def soma_keys_mail_link_done(
         self: Accounts, soma_keys: read_ahead.KeyCollector, email: Value = None, hash_: Value = None
     ) -> None:
         soma_keys.row(self.token_hashes, email)
 
-    def soma_keys_set_password(
+    def soma_keys_me(self: Accounts, soma_keys: read_ahead.KeyCollector, req: Value = None) -> None:
+        soma_keys.call(self.soma_keys_account_of, ops.entry(req, "user"))
+
+    def soma_keys_request_email_change(
+        self: Accounts,
+        soma_keys: read_ahead.KeyCollector,
+        req: Value = None,
+        email: Value = None,
+        password: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_reauthenticate, ops.entry(req, "user"), None)
+
+    def soma_keys_mail_confirmation_done(
+        self: Accounts,
+        soma_keys: read_ahead.KeyCollector,
+        user: Value = None,
+        email: Value = None,
+        token_hash: Value = None,
+    ) -> None:
+        soma_keys.row(self.email_changes, user)
+
+    def soma_keys_change_email(
         self: Accounts,
         soma_keys: read_ahead.KeyCollector,
         req: Value = None,
         email: Value = None,
         token: Value = None,
-        password: Value = None,
     ) -> None:
-        soma_keys.row(self.token_hashes, email)
-        soma_keys.key(self.token_hashes, email, deletes=True)
-        soma_keys.row(self.accounts, email)
+        soma_keys.row(self.email_changes, ops.entry(req, "user"))
+        soma_keys.call(self.soma_keys_account_of, ops.entry(req, "user"))
+        soma_keys.row(self.accounts, ops.entry(req, "user"))
+        soma_keys.call(self.soma_keys_revoke_access, ops.entry(req, "user"), None)
+        soma_keys.call(self.soma_keys_start_session, None, ops.entry(req, "user"))
 
-    def soma_keys_login(
+    def soma_keys_delete_account(
         self: Accounts,
         soma_keys: read_ahead.KeyCollector,
-        email: Value = None,
+        req: Value = None,
         password: Value = None,
     ) -> None:
-        soma_keys.row(self.accounts, std.lowercase(email))
+        soma_keys.call(self.soma_keys_reauthenticate, ops.entry(req, "user"), None)
+        soma_keys.key(self.accounts, ops.entry(req, "user"), deletes=True)
+        soma_keys.call(self.soma_keys_revoke_access, ops.entry(req, "user"), None)
 
-    def soma_keys_me(self: Accounts, soma_keys: read_ahead.KeyCollector, req: Value = None) -> None:
-        soma_keys.row(self.accounts, ops.entry(req, "user"))
+    def soma_keys_start_session(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, req: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_account_of, user)
+
+    def soma_keys_revoke_access(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, user: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.key(self.token_hashes, email, deletes=True)
+        soma_keys.key(self.email_changes, user, deletes=True)
+
+    def soma_keys_reauthenticate(
+        self: Accounts,
+        soma_keys: read_ahead.KeyCollector,
+        user: Value = None,
+        password: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_account_of, user)
+
+    def soma_keys_account_of(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, user: Value = None
+    ) -> None:
+        soma_keys.row(self.accounts, user)
+
+    def soma_keys_email_of(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, user: Value = None
+    ) -> None:
+        soma_keys.row(self.accounts, user)

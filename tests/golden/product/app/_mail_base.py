@@ -16,7 +16,8 @@ class _MailBase(Cell):
     soma_name = "Mail"
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_handler_facts = {
-        "send": {"responses": ("500", "502"), "inner": True},
+        "send": {"responses": ("200 text/html",), "inner": True},
+        "smtp": {"inner": True},
     }
     if TYPE_CHECKING:
         app: App

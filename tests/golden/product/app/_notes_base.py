@@ -34,7 +34,8 @@ class _NotesBase(Cell):
     """The specifications and helper methods of cell Notes."""
 
     soma_name = "Notes"
-    soma_loops = ("list_notes",)
+    soma_stores = True
+    soma_loops = ("list_notes", "export_org", "delete_org", "erase_org")
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_migrations = ()
     soma_policies = (
@@ -44,6 +45,7 @@ class _NotesBase(Cell):
             ("read", "insert", "update", "delete"),
             method="_policy_0_notes",
             uses=("org",),
+            events=True,
             condition="members[(org, caller.user)]?.role",
             fields=("org",),
             of_caller=("user",),
@@ -56,6 +58,7 @@ class _NotesBase(Cell):
             ("insert", "update", "delete"),
             method="_policy_1_notes",
             uses=("author", "org"),
+            events=True,
             condition="note.author == caller.user || Orgs.is_admin(note.org, caller.user)",
             fields=("author", "org"),
             of_caller=("user",),
@@ -164,7 +167,7 @@ class _NotesBase(Cell):
             "changes": False,
         },
         "edit_note": {
-            "responses": ("404",),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"notes": "id"},
             "runs_as": "caller",
@@ -173,6 +176,30 @@ class _NotesBase(Cell):
             "responses": ("404",),
             "memory_only": True,
             "affinity": {"notes": "id"},
+            "runs_as": "caller",
+        },
+        "export_org": {
+            "returns": "Map",
+            "inferred": True,
+            "responses": ("200 application/x-ndjson", "403"),
+            "requests": ("req",),
+            "memory_only": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "delete_org": {
+            "responses": ("403", "404"),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"orgs": "org", "members": "org"},
+            "runs_as": "system",
+        },
+        "erase_org": {
+            "returns": "Bool?",
+            "inferred": True,
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"notes": "org", "orgs": "org"},
             "runs_as": "caller",
         },
         "_policy_1_notes": {
@@ -194,7 +221,7 @@ class _NotesBase(Cell):
         app: App
 
     def soma_query_policies_of_notes(self: Notes) -> Value:
-        """The read policies of notes, as filters — main.cell:18"""
+        """The read policies of notes, as filters — main.cell:23"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_notes_straight(soma_rows)
 
@@ -207,7 +234,7 @@ class _NotesBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading((".org:Int",), _condition)]),)
 
     def soma_query_list_notes_matches(self: Notes, org: Value, q: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:37"""
+        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:43"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -221,7 +248,7 @@ class _NotesBase(Cell):
         """matches
         |> sort_by("id", "desc")
         |> drop((page - 1) * PAGE_SIZE)
-        |> take(PAGE_SIZE) — main.cell:38"""
+        |> take(PAGE_SIZE) — main.cell:44"""
         return (
             std.as_query(matches)
             .sort_by(std.Order({"id": "Int"}), std.SortBy("id", "desc", (".id:Int",)))
@@ -230,11 +257,48 @@ class _NotesBase(Cell):
         )
 
     def soma_query_list_notes_total(self: Notes, matches: Value) -> Value:
-        """len(matches) — main.cell:42"""
+        """len(matches) — main.cell:48"""
         return std.as_query(matches).len()
 
+    def soma_query_export_org_notes(self: Notes, org: Value) -> Value:
+        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell:79"""
+        return (
+            std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
+            .filter(
+                Lambda("n", lambda n: n["org"] == org),
+                condition=std.Comparison(".org:Int", "==", org),
+            )
+            .response(
+                "notes.jsonl",
+                builtin="stream_jsonl",
+                fields=("id", "org", "author", "title", "body"),
+            )
+        )
+
+    def soma_query_erase_org_batch(self: Notes, org: Value) -> Value:
+        """notes.values |> filter(n => n.org == org) |> take(ERASE_BATCH) — main.cell:90"""
+
+        def _soma_query() -> Value:
+            return (
+                std.slot_query(self.notes, "values")
+                .filter(
+                    Lambda("n", lambda n: n["org"] == org),
+                    condition=std.Comparison(".org:Int", "==", org),
+                )
+                .take(100)
+            )
+
+        return std.DirectQuery(
+            self.notes.local,
+            "values",
+            _PLANS.shape("take by org"),
+            lambda: (org,),
+            _soma_query,
+            most=100,
+        )
+
     def soma_query_policies_of_notes_straight(self: Notes, soma_rows: std.Snapshot) -> Value:
-        """The read policies of notes, as filters — main.cell:18"""
+        """The read policies of notes, as filters — main.cell:23"""
         return (
             std.PolicyFilter(
                 lambda caller: None,
@@ -270,10 +334,10 @@ class _NotesBase(Cell):
         async def _step(_row_key: Value) -> Value:
             old: Value = _soma_old
             new = await self.notes.get(_row_key)
-            return old is None or new is None or new["author"] == old["author"]
+            return old is None or new is None or ops.eq(new["author"], old["author"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_8])
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_11])
         )
 
     async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
@@ -293,14 +357,14 @@ class _NotesBase(Cell):
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_10])
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_13])
         )
 
     @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
     async def _policy_1_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
-        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:21"""
+        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:27"""
         return ops.typed(
-            note["author"] == ops.entry(caller, "user")
+            ops.eq(note["author"], ops.entry(caller, "user"))
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
         )
 
@@ -308,7 +372,7 @@ class _NotesBase(Cell):
         "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
     )
     async def _policy_0_notes(self: Notes, caller: Value, _row_key: Value, _own_row: Note) -> bool:
-        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:18"""
+        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:23"""
         return await self.app.Orgs._tenant_has_member(caller, _own_row["org"])
 
     def soma_straight_list_notes(
@@ -331,10 +395,10 @@ class _NotesBase(Cell):
     ) -> Value:
         return self.app.Orgs.soma_straight__tenant_has_member(soma_rows, caller, _own_row["org"])
 
-    def soma_keys_1_8(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_11(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.notes, _row_key)
 
-    def soma_keys_1_10(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_13(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.notes, _row_key)
 
     def soma_keys_show_note(
@@ -343,7 +407,7 @@ class _NotesBase(Cell):
         soma_keys.row(self.notes, id_)
 
     def soma_keys_edit_note(
-        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, change: Value = None
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, edit: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
         soma_keys.row(self.notes, id_)
@@ -352,6 +416,28 @@ class _NotesBase(Cell):
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
         soma_keys.key(self.notes, id_, deletes=True)
+
+    def soma_keys_export_org(
+        self: Notes, soma_keys: read_ahead.KeyCollector, req: Value = None, org: Value = None
+    ) -> None:
+        soma_keys.call(self.app.Orgs.soma_keys_is_admin, org, ops.entry(req, "user"))
+
+    def soma_keys_delete_org(
+        self: Notes, soma_keys: read_ahead.KeyCollector, req: Value = None, org: Value = None
+    ) -> None:
+        soma_keys.call(self.app.Orgs.soma_keys_close_org, org, None)
+
+    def soma_keys_erase_org(
+        self: Notes, soma_keys: read_ahead.KeyCollector, org: Value = None
+    ) -> None:
+        soma_keys.key(self.app.Orgs.orgs, org, deletes=True)
+
+    def soma_keys_2_erase_org(self: Notes, soma_keys: read_ahead.KeyCollector, note: Value) -> None:
+        soma_keys.key(self.notes, note["id"], deletes=True)
+
+    async def soma_rehearse_2_erase_org(self: Notes, soma_items: Value) -> Value:
+        for note in soma_items:
+            await self.notes.delete(note["id"])
 
     def soma_keys__policy_1_notes(
         self: Notes,

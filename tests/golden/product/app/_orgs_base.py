@@ -37,7 +37,20 @@ class _OrgsBase(Cell):
 
     soma_name = "Orgs"
     soma_stores = True
-    soma_loops = ("my_orgs", "team", "my_invitations")
+    soma_loops = (
+        "my_orgs",
+        "team",
+        "set_owner",
+        "set_role",
+        "remove_member",
+        "invite",
+        "my_invitations",
+        "withdraw_invitations",
+        "address_released",
+        "account_closing",
+        "close_org",
+        "member_with",
+    )
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_migrations = ()
     soma_policies = (
@@ -47,6 +60,7 @@ class _OrgsBase(Cell):
             ("read", "insert", "update", "delete"),
             method="_policy_0_orgs",
             keyed=True,
+            events=True,
             condition="members[(org, caller.user)]?.role",
             fields=(),
             of_caller=("user",),
@@ -59,6 +73,7 @@ class _OrgsBase(Cell):
             ("insert", "update", "delete"),
             method="_policy_1_orgs",
             uses=("id",),
+            events=True,
             condition="is_admin(o.id, caller.user)",
             fields=("id",),
             of_caller=("user",),
@@ -72,6 +87,7 @@ class _OrgsBase(Cell):
             method="_policy_2_members",
             keyed=True,
             uses=(),
+            events=True,
             key_parts=1,
             condition="is_member(key[0], caller.user)",
             fields=(),
@@ -84,12 +100,13 @@ class _OrgsBase(Cell):
             "members",
             ("insert",),
             method="_policy_3_members",
-            uses=("email", "org", "role"),
-            condition="m.email == caller.user && invitations[(m.org, m.email)]?.role == m.role",
-            fields=("email", "org", "role"),
+            uses=("org", "role", "user"),
+            events=True,
+            condition='m.user == caller.user && invitations[(m.org, accounts[m.user]?.email ?? "")]?.role == m.role',
+            fields=("org", "role", "user"),
             of_caller=("user",),
-            tables=("Orgs.invitations",),
-            clauses=(("user",), ("a4823acd3500",), ("805465c0546a",)),
+            tables=("Accounts.accounts", "Orgs.invitations"),
+            clauses=(("user",), ("25881aef3334",), ("70ce13a58d71",)),
         ),
         PolicySpec(
             "admins assign roles",
@@ -97,6 +114,7 @@ class _OrgsBase(Cell):
             ("update",),
             method="_policy_4_members",
             uses=("org",),
+            events=True,
             condition="is_admin(m.org, caller.user)",
             fields=("org",),
             of_caller=("user",),
@@ -108,12 +126,13 @@ class _OrgsBase(Cell):
             "members",
             ("delete",),
             method="_policy_5_members",
-            uses=("email", "org"),
-            condition="m.email == caller.user || is_admin(m.org, caller.user)",
-            fields=("email", "org"),
+            uses=("org", "user"),
+            events=True,
+            condition="m.user == caller.user || is_admin(m.org, caller.user)",
+            fields=("org", "user"),
             of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("a4823acd3500", "80b628024a7a")),
+            clauses=(("user",), ("25881aef3334", "80b628024a7a")),
         ),
         PolicySpec(
             "admins invite",
@@ -121,6 +140,7 @@ class _OrgsBase(Cell):
             ("insert", "update"),
             method="_policy_6_invitations",
             uses=("org",),
+            events=True,
             condition="is_admin(i.org, caller.user)",
             fields=("org",),
             of_caller=("user",),
@@ -133,11 +153,25 @@ class _OrgsBase(Cell):
             ("read", "delete"),
             method="_policy_7_invitations",
             uses=("email", "org"),
-            condition="i.email == caller.user || is_admin(i.org, caller.user)",
+            events=True,
+            condition="i.email == accounts[caller.user]?.email || is_admin(i.org, caller.user)",
             fields=("email", "org"),
             of_caller=("user",),
+            tables=("Accounts.accounts", "Orgs.members"),
+            clauses=(("user",), ("75dc8c2a9a64", "80b628024a7a")),
+        ),
+        PolicySpec(
+            "an invitation lapses when its sender is no admin",
+            "invitations",
+            ("read",),
+            method="_policy_8_invitations",
+            uses=("org", "sender"),
+            events=True,
+            condition="is_admin(i.org, i.sender) || is_admin(i.org, caller.user)",
+            fields=("org", "sender"),
+            of_caller=("user",),
             tables=("Orgs.members",),
-            clauses=(("user",), ("a4823acd3500", "80b628024a7a")),
+            clauses=(("user",), ("ab29602b24c7", "80b628024a7a")),
         ),
     )
     soma_rules = (
@@ -157,13 +191,13 @@ class _OrgsBase(Cell):
         RuleSpec(
             "rule",
             "a member is stored under their key",
-            "7c5070de6049",
+            "e900a5038087",
             (
                 RulePart(
                     "_rule_2",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
-                        RuleRead("Orgs.members", uses=("", "email", "org")),
+                        RuleRead("Orgs.members", uses=("", "org", "user")),
                     ),
                     over="keys",
                 ),
@@ -173,7 +207,7 @@ class _OrgsBase(Cell):
         RuleSpec(
             "rule",
             "the owner is an admin",
-            "69360e02d937",
+            "d368cb56d5aa",
             (
                 RulePart(
                     "_rule_3",
@@ -189,11 +223,32 @@ class _OrgsBase(Cell):
         ),
         RuleSpec(
             "foreign key",
+            "orgs.owner -> accounts",
+            "f3268e3b8c3e",
+            (
+                RulePart(
+                    "_rule_4",
+                    reads=(
+                        RuleRead("Orgs.orgs", uses=("owner",)),
+                        RuleRead(
+                            "Accounts.accounts",
+                            parent=0,
+                            via=".owner:String",
+                            uses=(),
+                            needs_row=True,
+                        ),
+                    ),
+                    over="values",
+                ),
+            ),
+        ),
+        RuleSpec(
+            "foreign key",
             "members.org -> orgs",
             "a71081fb65a8",
             (
                 RulePart(
-                    "_rule_4",
+                    "_rule_5",
                     reads=(
                         RuleRead("Orgs.members", uses=("org",)),
                         RuleRead("Orgs.orgs", parent=0, via=".org:Int", uses=(), needs_row=True),
@@ -204,17 +259,17 @@ class _OrgsBase(Cell):
         ),
         RuleSpec(
             "foreign key",
-            "members.email -> accounts",
-            "cce5ee625482",
+            "members.user -> accounts",
+            "5666e088f6ee",
             (
                 RulePart(
-                    "_rule_5",
+                    "_rule_6",
                     reads=(
-                        RuleRead("Orgs.members", uses=("email",)),
+                        RuleRead("Orgs.members", uses=("user",)),
                         RuleRead(
                             "Accounts.accounts",
                             parent=0,
-                            via=".email:String",
+                            via=".user:String",
                             uses=(),
                             needs_row=True,
                         ),
@@ -230,7 +285,7 @@ class _OrgsBase(Cell):
             "7d911d9ad7e4",
             (
                 RulePart(
-                    "_rule_6",
+                    "_rule_7",
                     reads=(
                         RuleRead("Orgs.invitations", uses=()),
                         RuleRead("Orgs.invitations", uses=("", "org")),
@@ -246,7 +301,7 @@ class _OrgsBase(Cell):
             "d923357160e1",
             (
                 RulePart(
-                    "_rule_7",
+                    "_rule_8",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
                         RuleRead("Orgs.members", uses=("", "org")),
@@ -292,35 +347,51 @@ class _OrgsBase(Cell):
         "team": {
             "responses": ("404",),
             "memory_only": True,
-            "affinity": {"orgs": "org", "members": "org", "invitations": "org"},
+            "affinity": {"orgs": "org", "members": "org", "accounts": "", "invitations": "org"},
             "runs_as": "caller",
             "read_plan": (_PLANS.read_plan("Orgs.team"), {}),
             "grows": True,
             "straight_line": True,
             "changes": False,
         },
+        "set_owner": {
+            "responses": ("403", "404"),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"orgs": "org", "accounts": "", "members": "org"},
+            "runs_as": "system",
+        },
         "set_role": {
             "responses": ("404", "409"),
             "memory_only": True,
-            "affinity": {"orgs": "org", "members": "org"},
+            "affinity": {"accounts": "", "members": "org", "orgs": "org", "invitations": "org"},
             "runs_as": "caller",
         },
         "remove_member": {
+            "returns": "Bool",
+            "inferred": True,
             "responses": ("404", "409"),
             "memory_only": True,
-            "affinity": {"orgs": "org", "members": "org"},
+            "affinity": {"accounts": "", "members": "org", "orgs": "org", "invitations": "org"},
             "runs_as": "caller",
         },
         "invite": {
             "responses": ("404", "409"),
             "requests": ("req",),
             "memory_only": True,
+            "affinity": {
+                "orgs": "org",
+                "members": "org",
+                "accounts": "req.user",
+                "invitations": "org",
+            },
             "runs_as": "caller",
         },
         "my_invitations": {
+            "responses": ("401",),
             "requests": ("req",),
             "memory_only": True,
-            "affinity": {"invitations": "req.user"},
+            "affinity": {"accounts": "req.user", "invitations": ""},
             "runs_as": "caller",
             "read_plan": (_PLANS.read_plan("Orgs.my_invitations"), {}),
             "grows": True,
@@ -342,11 +413,54 @@ class _OrgsBase(Cell):
             "affinity": {"invitations": "org"},
             "runs_as": "caller",
         },
+        "withdraw_invitations": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"invitations": "org"},
+            "runs_as": "caller",
+        },
+        "address_released": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"invitations": "email"},
+            "runs_as": "caller",
+        },
+        "account_closing": {
+            "responses": ("409",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"orgs": "user"},
+            "runs_as": "system",
+            "changes": False,
+        },
+        "close_org": {
+            "responses": ("403", "404"),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"orgs": "org", "members": "org"},
+            "runs_as": "caller",
+        },
         "visible_org": {
             "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "affinity": {"orgs": "id"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "owned_org": {
+            "responses": ("403", "404"),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"orgs": "org"},
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "member_with": {
+            "responses": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": "", "members": "org"},
             "runs_as": "caller",
             "changes": False,
         },
@@ -408,6 +522,13 @@ class _OrgsBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
+        "_policy_8_invitations": {
+            "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
         "_tenant_has_member": {
             "requests": ("caller",),
             "memory_only": True,
@@ -427,7 +548,7 @@ class _OrgsBase(Cell):
         app: App
 
     def soma_query_policies_of_members(self: Orgs) -> Value:
-        """The read policies of members, as filters — orgs.cell:17"""
+        """The read policies of members, as filters — orgs.cell:20"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_members_straight(soma_rows)
 
@@ -440,26 +561,27 @@ class _OrgsBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading(("|key(0):Int",), _condition)]),)
 
     def soma_query_my_orgs_members(self: Orgs, req: Value) -> Value:
-        """members.values |> filter(m => m.email == req.user) — orgs.cell:71"""
+        """members.values |> filter(m => m.user == req.user) — orgs.cell:79"""
 
         def _soma_query() -> Value:
             return std.slot_query(
                 self.members, "values", self.soma_query_policies_of_members()
             ).filter(
-                Lambda("m", lambda m: m["email"] == ops.entry(req, "user")),
-                condition=std.Comparison(".email:String", "==", lambda: ops.entry(req, "user")),
+                Lambda("m", lambda m: ops.eq(m["user"], ops.entry(req, "user"))),
+                condition=std.Comparison(".user:String", "==", lambda: ops.entry(req, "user")),
             )
 
         return std.DirectQuery(
             self.members.local,
             "values",
-            _PLANS.shape("filter by email"),
+            _PLANS.shape("filter by user"),
             lambda: (ops.entry(req, "user"),),
             _soma_query,
         )
 
     def soma_query_team_members(self: Orgs, org: Value) -> Value:
-        """members.values |> filter(m => m.org == org) — orgs.cell:77"""
+        """members.values
+        |> filter(m => m.org == org) — orgs.cell:85"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -474,77 +596,192 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations(self: Orgs) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:24"""
+        """The read policies of invitations, as filters — orgs.cell:27"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_invitations_straight(soma_rows)
 
-        def _condition(caller: Value, _row_key: Value, i: Value) -> Value:
+        def _condition(caller: Value) -> Value:
             async def _operand() -> Value:
+                _value_2: Value
+                _subject: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+                if _subject is None:
+                    _value_2 = None
+                else:
+                    the_value = _subject
+                    _value_2 = the_value["email"]
+                return _value_2
+
+            return std.Junction("||", (std.Comparison(".email:String", "==", _operand), None))
+
+        def _condition_2(caller: Value, _row_key: Value, i: Value) -> Value:
+            async def _operand_2() -> Value:
+                _value_3: Value
+                _subject_2: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+                if _subject_2 is None:
+                    _value_3 = None
+                else:
+                    the_value = _subject_2
+                    _value_3 = the_value["email"]
+                return _value_3
+
+            async def _operand_3() -> Value:
                 return await self.is_admin(i["org"], ops.entry(caller, "user"))
 
             return std.Exact(
                 std.Junction(
                     "||",
                     (
-                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
-                        std.Split(_operand, True, False),
+                        std.Comparison(".email:String", "==", _operand_2),
+                        std.Split(_operand_3, True, False),
                     ),
                 )
             )
 
+        def _condition_3(caller: Value, _row_key: Value, i: Value) -> Value:
+            async def _operand_4() -> Value:
+                return await self.is_admin(i["org"], i["sender"]) or await self.is_admin(
+                    i["org"], ops.entry(caller, "user")
+                )
+
+            return std.Exact(std.Split(_operand_4, True, False))
+
+        def _condition_4(caller: Value, _row_key: Value, i: Value) -> Value:
+            async def _operand_5() -> Value:
+                return await self.is_admin(i["org"], ops.entry(caller, "user"))
+
+            return std.Junction("||", (None, std.Split(_operand_5, True, False)))
+
         return (
+            std.PolicyFilter(_condition, [std.Reading((".org:Int",), _condition_2)]),
             std.PolicyFilter(
-                lambda caller: std.Junction(
-                    "||",
-                    (
-                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
-                        None,
-                    ),
-                ),
-                [std.Reading((".org:Int",), _condition)],
+                lambda caller: None,
+                [
+                    std.Reading((".org:Int", ".sender:String"), _condition_3),
+                    std.Reading((".org:Int",), _condition_4),
+                ],
             ),
         )
 
     def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
-        """invitations.values |> filter(i => i.org == org) — orgs.cell:78"""
-
-        def _soma_query() -> Value:
-            return std.slot_query(
-                self.invitations, "values", self.soma_query_policies_of_invitations()
-            ).filter(
-                Lambda("i", lambda i: i["org"] == org),
-                condition=std.Comparison(".org:Int", "==", org),
-            )
-
-        return std.DirectQuery(
-            self.invitations.local,
-            "values",
-            _PLANS.shape("filter by org"),
-            lambda: (org,),
-            _soma_query,
+        """invitations.values
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:89"""
+        _value_2: Value = std.slot_query(
+            self.invitations, "values", self.soma_query_policies_of_invitations()
         )
 
-    def soma_query_my_invitations(self: Orgs, req: Value) -> Value:
-        """invitations.values |> filter(i => i.email == req.user) — orgs.cell:108"""
+        async def _step_2(i: Value) -> Value:
+            return i["org"] == org and await self.is_admin(org, ops.typed(i["sender"]))
+
+        return _value_2.filter(
+            Lambda("i", _step_2, batched=True),
+            condition=std.Junction("&&", (std.Comparison(".org:Int", "==", org), None)),
+        ).joining(
+            std.Join(
+                ".sender:String",
+                self.members,
+                position=1,
+                condition=std.Junction(
+                    "&&",
+                    (
+                        std.Comparison("|key(0):Int", "==", org),
+                        None,
+                        std.Comparison(".role:Variant", "==", Variant("Role", "Admin")),
+                    ),
+                ),
+            )
+        )
+
+    def soma_query_my_invitations(self: Orgs, email: Value) -> Value:
+        """invitations.values |> filter(i => i.email == email) — orgs.cell:135"""
 
         def _soma_query() -> Value:
             return std.slot_query(
                 self.invitations, "values", self.soma_query_policies_of_invitations()
             ).filter(
-                Lambda("i", lambda i: i["email"] == ops.entry(req, "user")),
-                condition=std.Comparison(".email:String", "==", lambda: ops.entry(req, "user")),
+                Lambda("i", lambda i: ops.eq(i["email"], email)),
+                condition=std.Comparison(".email:String", "==", email),
             )
 
         return std.DirectQuery(
             self.invitations.local,
             "values",
             _PLANS.shape("filter by email"),
-            lambda: (ops.entry(req, "user"),),
+            lambda: (email,),
             _soma_query,
         )
 
+    def soma_query_withdraw_invitations(self: Orgs, org: Value, sender: Value) -> Value:
+        """invitations.values |> filter(i => i.org == org && i.sender == sender) — orgs.cell:153"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.invitations, "values", self.soma_query_policies_of_invitations()
+            ).filter(
+                Lambda("i", lambda i: i["org"] == org and ops.eq(i["sender"], sender)),
+                condition=std.Junction(
+                    "&&",
+                    (
+                        std.Comparison(".org:Int", "==", org),
+                        std.Comparison(".sender:String", "==", sender),
+                    ),
+                ),
+            )
+
+        return std.DirectQuery(
+            self.invitations.local,
+            "values",
+            _PLANS.shape("filter by org, sender"),
+            lambda: (org, sender),
+            _soma_query,
+        )
+
+    def soma_query_address_released_invitations(self: Orgs, email: Value) -> Value:
+        """invitations.values |> filter(i => i.email == email) — orgs.cell:160"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(
+                self.invitations, "values", self.soma_query_policies_of_invitations()
+            ).filter(
+                Lambda("i", lambda i: ops.eq(i["email"], email)),
+                condition=std.Comparison(".email:String", "==", email),
+            )
+
+        return std.DirectQuery(
+            self.invitations.local,
+            "values",
+            _PLANS.shape("filter by email"),
+            lambda: (email,),
+            _soma_query,
+        )
+
+    def soma_query_account_closing_orgs(self: Orgs, user: Value) -> Value:
+        """any(orgs.values, o => o.owner == user) — orgs.cell:166"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(self.orgs, "values").any(
+                Lambda("o", lambda o: ops.eq(ops.entry(o, "owner"), user)),
+                condition=std.Comparison(".owner:String", "==", user),
+            )
+
+        return std.DirectQuery(
+            self.orgs.local, "values", _PLANS.shape("exists by owner"), lambda: (user,), _soma_query
+        )
+
+    def soma_query_close_org_members(self: Orgs, org: Value) -> Value:
+        """members.values |> filter(m => m.org == org) — orgs.cell:173"""
+
+        def _soma_query() -> Value:
+            return std.slot_query(self.members, "values").filter(
+                Lambda("m", lambda m: m["org"] == org),
+                condition=std.Comparison(".org:Int", "==", org),
+            )
+
+        return std.DirectQuery(
+            self.members.local, "values", _PLANS.shape("filter by org"), lambda: (org,), _soma_query
+        )
+
     def soma_query_policies_of_members_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
-        """The read policies of members, as filters — orgs.cell:17"""
+        """The read policies of members, as filters — orgs.cell:20"""
         return (
             std.PolicyFilter(
                 lambda caller: None,
@@ -566,39 +803,120 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:24"""
-        return (
-            std.PolicyFilter(
-                lambda caller: std.Junction(
+        """The read policies of invitations, as filters — orgs.cell:27"""
+
+        def _condition(caller: Value) -> Value:
+            def _operand() -> Value:
+                _value: Value
+                _subject: Value = soma_rows[self.app.Accounts.accounts].get(
+                    ops.entry(caller, "user")
+                )
+                if _subject is None:
+                    _value = None
+                else:
+                    the_value = _subject
+                    _value = the_value["email"]
+                return _value
+
+            return std.Junction("||", (std.Comparison(".email:String", "==", _operand), None))
+
+        def _condition_2(caller: Value, _row_key: Value, i: Value) -> Value:
+            def _operand_2() -> Value:
+                _value_2: Value
+                _subject_2: Value = soma_rows[self.app.Accounts.accounts].get(
+                    ops.entry(caller, "user")
+                )
+                if _subject_2 is None:
+                    _value_2 = None
+                else:
+                    the_value = _subject_2
+                    _value_2 = the_value["email"]
+                return _value_2
+
+            return std.Exact(
+                std.Junction(
                     "||",
                     (
-                        std.Comparison(".email:String", "==", lambda: ops.entry(caller, "user")),
-                        None,
+                        std.Comparison(".email:String", "==", _operand_2),
+                        std.Split(
+                            lambda: self.soma_straight_is_admin(
+                                soma_rows, i["org"], ops.entry(caller, "user")
+                            ),
+                            True,
+                            False,
+                        ),
                     ),
-                ),
+                )
+            )
+
+        return (
+            std.PolicyFilter(_condition, [std.Reading((".org:Int",), _condition_2)]),
+            std.PolicyFilter(
+                lambda caller: None,
                 [
                     std.Reading(
-                        (".org:Int",),
+                        (".org:Int", ".sender:String"),
                         lambda caller, _row_key, i: std.Exact(
-                            std.Junction(
-                                "||",
-                                (
-                                    std.Comparison(
-                                        ".email:String", "==", lambda: ops.entry(caller, "user")
-                                    ),
-                                    std.Split(
-                                        lambda: self.soma_straight_is_admin(
-                                            soma_rows, i["org"], ops.entry(caller, "user")
-                                        ),
-                                        True,
-                                        False,
-                                    ),
+                            std.Split(
+                                lambda: self.soma_straight_is_admin(
+                                    soma_rows, i["org"], i["sender"]
+                                )
+                                or self.soma_straight_is_admin(
+                                    soma_rows, i["org"], ops.entry(caller, "user")
                                 ),
+                                True,
+                                False,
                             )
                         ),
-                    )
+                    ),
+                    std.Reading(
+                        (".org:Int",),
+                        lambda caller, _row_key, i: std.Junction(
+                            "||",
+                            (
+                                None,
+                                std.Split(
+                                    lambda: self.soma_straight_is_admin(
+                                        soma_rows, i["org"], ops.entry(caller, "user")
+                                    ),
+                                    True,
+                                    False,
+                                ),
+                            ),
+                        ),
+                    ),
                 ],
             ),
+        )
+
+    def soma_query_team_invitations_straight(self: Orgs, org: Value, soma_rows: Value) -> Value:
+        """invitations.values
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:89"""
+        return (
+            std.slot_query(self.invitations, "values", self.soma_query_policies_of_invitations())
+            .filter(
+                Lambda(
+                    "i",
+                    lambda i: i["org"] == org
+                    and self.soma_straight_is_admin(soma_rows, org, i["sender"]),
+                ),
+                condition=std.Junction("&&", (std.Comparison(".org:Int", "==", org), None)),
+            )
+            .joining(
+                std.Join(
+                    ".sender:String",
+                    self.members,
+                    position=1,
+                    condition=std.Junction(
+                        "&&",
+                        (
+                            std.Comparison("|key(0):Int", "==", org),
+                            None,
+                            std.Comparison(".role:Variant", "==", Variant("Role", "Admin")),
+                        ),
+                    ),
+                )
+            )
         )
 
     async def _rule_1(self: Orgs, _soma_rows: list[Value]) -> Value:
@@ -615,7 +933,7 @@ class _OrgsBase(Cell):
 
         async def _step(key: Value) -> Value:
             m = await self.members.get(key)
-            return m is None or ops.eq(key, [m["org"], m["email"]])
+            return m is None or ops.eq(key, [m["org"], m["user"]])
 
         return await std.all_async(_value, Lambda("key", _step, batched=True))
 
@@ -624,13 +942,25 @@ class _OrgsBase(Cell):
 
         async def _step(id_: Value) -> Value:
             o = await self.orgs.get(id_)
-            return o is None or await self.is_admin(id_, o["owner"])
+            return o is None or (
+                ops.entry(o, "owner") is None or await self.is_admin(id_, ops.entry(o, "owner"))
+            )
 
         return await std.all_async(
-            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_35])
+            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_46])
         )
 
     async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
+        _value: Value = _soma_rows
+
+        async def _step(accounts_referrer: Value) -> Value:
+            return ops.entry(
+                accounts_referrer, "owner"
+            ) is None or await self.app.Accounts.accounts.has(ops.entry(accounts_referrer, "owner"))
+
+        return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
+
+    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
         _value: Value = _soma_rows
 
         async def _step(orgs_referrer: Value) -> Value:
@@ -638,15 +968,15 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
 
-    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_6(self: Orgs, _soma_rows: list[Value]) -> Value:
         _value: Value = _soma_rows
 
         async def _step(accounts_referrer: Value) -> Value:
-            return await self.app.Accounts.accounts.has(accounts_referrer["email"])
+            return await self.app.Accounts.accounts.has(accounts_referrer["user"])
 
         return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
 
-    async def _rule_6(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_7(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
         _value: Value = _soma_rows
 
         async def _step(_row_key: Value) -> Value:
@@ -655,10 +985,10 @@ class _OrgsBase(Cell):
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_38])
+            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_50])
         )
 
-    async def _rule_7(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
         _value: Value = _soma_rows
 
         async def _step(_own_key: Value) -> Value:
@@ -669,7 +999,7 @@ class _OrgsBase(Cell):
 
     @handler("_tenant_role", "caller: Request", "org: Int")
     async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
-        """on _tenant_role(caller: Request, org: Int) — orgs.cell:33"""
+        """on _tenant_role(caller: Request, org: Int) — orgs.cell:36"""
         _subject: Value = await self.members.get([org, ops.entry(caller, "user")])
         if _subject is None:
             return None
@@ -679,7 +1009,7 @@ class _OrgsBase(Cell):
 
     @handler("_policy_1_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
     async def _policy_1_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
-        """on _policy_1_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:38"""
+        """on _policy_1_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:41"""
         return await self.is_admin(o["id"], ops.entry(caller, "user"))
 
     @handler(
@@ -690,23 +1020,34 @@ class _OrgsBase(Cell):
         returns="Bool",
     )
     async def _policy_2_members(self: Orgs, caller: Value, key: list[Value], m: Membership) -> bool:
-        """on _policy_2_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:39"""
+        """on _policy_2_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:42"""
         return await self.is_member(ops.index(key, 0), ops.entry(caller, "user"))
 
     @handler(
         "_policy_3_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_3_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_3_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:41"""
-        _holds = m["email"] == ops.entry(caller, "user")
+        """on _policy_3_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:44"""
+        read_ahead.expect(self.soma_keys__policy_3_members, caller, _row_key, m)
+        _holds = ops.eq(m["user"], ops.entry(caller, "user"))
         if _holds:
             _value: Value
-            _subject: Value = await self.invitations.get([m["org"], m["email"]])
+            _value_3 = m["org"]
+            _value_2: Value
+            _subject: Value = await self.app.Accounts.accounts.get(m["user"])
             if _subject is None:
-                _value = None
+                _value_2 = None
             else:
                 the_value = _subject
-                _value = the_value["role"]
+                _value_2 = the_value["email"]
+            _subject_2: Value = await self.invitations.get(
+                [_value_3, _value_2 if _value_2 is not None else ""]
+            )
+            if _subject_2 is None:
+                _value = None
+            else:
+                the_value_2 = _subject_2
+                _value = the_value_2["role"]
             _holds = ops.eq(_value, m["role"])
         return ops.typed(_holds)
 
@@ -714,16 +1055,16 @@ class _OrgsBase(Cell):
         "_policy_4_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_4_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:45"""
+        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:49"""
         return await self.is_admin(m["org"], ops.entry(caller, "user"))
 
     @handler(
         "_policy_5_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_5_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:46"""
+        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:50"""
         return ops.typed(
-            m["email"] == ops.entry(caller, "user")
+            ops.eq(m["user"], ops.entry(caller, "user"))
             or await self.is_admin(m["org"], ops.entry(caller, "user"))
         )
 
@@ -733,7 +1074,7 @@ class _OrgsBase(Cell):
     async def _policy_6_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_6_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:48"""
+        """on _policy_6_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:52"""
         return await self.is_admin(i["org"], ops.entry(caller, "user"))
 
     @handler(
@@ -742,20 +1083,41 @@ class _OrgsBase(Cell):
     async def _policy_7_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:49"""
+        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:53"""
+        read_ahead.expect(self.soma_keys__policy_7_invitations, caller, _row_key, i)
+        _value_2: Value = i["email"]
+        _value: Value
+        _subject: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["email"]
         return ops.typed(
-            i["email"] == ops.entry(caller, "user")
+            ops.eq(_value_2, _value) or await self.is_admin(i["org"], ops.entry(caller, "user"))
+        )
+
+    @handler(
+        "_policy_8_invitations", "caller: Request", "_row_key: Any", "i: Invitation", returns="Bool"
+    )
+    async def _policy_8_invitations(
+        self: Orgs, caller: Value, _row_key: Value, i: Invitation
+    ) -> bool:
+        """on _policy_8_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:58"""
+        read_ahead.expect(self.soma_keys__policy_8_invitations, caller, _row_key, i)
+        return ops.typed(
+            await self.is_admin(i["org"], i["sender"])
             or await self.is_admin(i["org"], ops.entry(caller, "user"))
         )
 
     @handler("_tenant_has_member", "caller: Request", "org: Int", returns="Bool")
     async def _tenant_has_member(self: Orgs, caller: Value, org: int) -> bool:
-        """on _tenant_has_member(caller: Request, org: Int) — orgs.cell:33"""
+        """on _tenant_has_member(caller: Request, org: Int) — orgs.cell:36"""
         return ops.typed(await self.members.has([org, ops.entry(caller, "user")]))
 
     @handler("_policy_0_orgs", "caller: Request", "_own_key: Int", "_own_row: Org", returns="Bool")
     async def _policy_0_orgs(self: Orgs, caller: Value, _own_key: int, _own_row: Org) -> bool:
-        """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell:33"""
+        """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell:36"""
         return await self._tenant_has_member(caller, _own_key)
 
     def soma_straight_is_member(
@@ -786,16 +1148,33 @@ class _OrgsBase(Cell):
             std.with_(
                 self.soma_straight_visible_org(soma_rows, org),
                 "members",
-                self.soma_query_team_members(org).run(),
+                std.sort_by_keys(
+                    [
+                        std.with_(
+                            m,
+                            "email",
+                            soma_rows.as_system(
+                                self.app.Accounts.soma_straight_email_of, soma_rows, m["user"]
+                            ),
+                        )
+                        for m in preempt.paced(self.soma_query_team_members(org).run())
+                    ],
+                    std.Order({"email": "String"}),
+                    ("email", "asc"),
+                ),
                 "invitations",
-                self.soma_query_team_invitations(org).run(),
+                self.soma_query_team_invitations_straight(org, soma_rows).run(),
             ),
             "Team",
             "team",
         )
 
     def soma_straight_my_invitations(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
-        return self.soma_query_my_invitations(req).run()
+        email_in_parts = self.app.Accounts.soma_straight_account_of(
+            soma_rows, ops.entry(req, "user")
+        )
+        email = email_in_parts["email"]
+        return self.soma_query_my_invitations(email).run()
 
     def soma_straight_visible_org(self: Orgs, soma_rows: std.Snapshot, id_: Value) -> Value:
         _subject: Value = soma_rows[self.orgs].get(id_)
@@ -812,9 +1191,24 @@ class _OrgsBase(Cell):
     def soma_straight__policy_7_invitations(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, _row_key: Value, i: Value
     ) -> Value:
-        return i["email"] == ops.entry(caller, "user") or self.soma_straight_is_admin(
+        _value_2: Value = i["email"]
+        _value: Value
+        _subject: Value = soma_rows[self.app.Accounts.accounts].get(ops.entry(caller, "user"))
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["email"]
+        return ops.eq(_value_2, _value) or self.soma_straight_is_admin(
             soma_rows, i["org"], ops.entry(caller, "user")
         )
+
+    def soma_straight__policy_8_invitations(
+        self: Orgs, soma_rows: std.Snapshot, caller: Value, _row_key: Value, i: Value
+    ) -> Value:
+        return self.soma_straight_is_admin(
+            soma_rows, i["org"], i["sender"]
+        ) or self.soma_straight_is_admin(soma_rows, i["org"], ops.entry(caller, "user"))
 
     def soma_straight__tenant_has_member(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, org: Value
@@ -826,10 +1220,10 @@ class _OrgsBase(Cell):
     ) -> Value:
         return self.soma_straight__tenant_has_member(soma_rows, caller, _own_key)
 
-    def soma_keys_1_35(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
+    def soma_keys_1_46(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
         soma_keys.row(self.orgs, id_)
 
-    def soma_keys_1_38(self: Orgs, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_50(self: Orgs, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.invitations, _row_key)
 
     def soma_keys_is_member(
@@ -850,6 +1244,16 @@ class _OrgsBase(Cell):
     def soma_keys_team(self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None) -> None:
         soma_keys.call(self.soma_keys_visible_org, org)
 
+    def soma_keys_set_owner(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        req: Value = None,
+        org: Value = None,
+        email: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_owned_org, org, None)
+        soma_keys.row(self.orgs, org)
+
     def soma_keys_set_role(
         self: Orgs,
         soma_keys: read_ahead.KeyCollector,
@@ -858,13 +1262,11 @@ class _OrgsBase(Cell):
         role: Value = None,
     ) -> None:
         soma_keys.call(self.soma_keys_visible_org, org)
-        soma_keys.row(self.members, [org, email])
 
     def soma_keys_remove_member(
         self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_visible_org, org)
-        soma_keys.key(self.members, [org, email], deletes=True)
 
     def soma_keys_invite(
         self: Orgs,
@@ -876,27 +1278,73 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_visible_org, org)
         guest: Value = std.lowercase(email)
-        soma_keys.call(self.soma_keys_is_member, org, guest)
         soma_keys.row(self.invitations, [org, guest])
+        soma_keys.call(self.app.Accounts.soma_keys_email_of, ops.entry(req, "user"))
+
+    def soma_keys_my_invitations(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, req: Value = None
+    ) -> None:
+        soma_keys.call(self.app.Accounts.soma_keys_account_of, ops.entry(req, "user"))
 
     def soma_keys_accept(
         self: Orgs, soma_keys: read_ahead.KeyCollector, req: Value = None, org: Value = None
     ) -> None:
-        soma_keys.key(self.app.Accounts.accounts, ops.entry(req, "user"))
-        soma_keys.row(self.invitations, [org, ops.entry(req, "user")])
+        soma_keys.call(self.app.Accounts.soma_keys_account_of, ops.entry(req, "user"))
         soma_keys.call(self.soma_keys_is_member, org, ops.entry(req, "user"))
         soma_keys.row(self.members, [org, ops.entry(req, "user")])
-        soma_keys.key(self.invitations, [org, ops.entry(req, "user")], deletes=True)
 
     def soma_keys_end_invitation(
         self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
     ) -> None:
         soma_keys.key(self.invitations, [org, std.lowercase(email)], deletes=True)
 
+    def soma_keys_1_withdraw_invitations(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value, i: Value
+    ) -> None:
+        soma_keys.key(self.invitations, [org, i["email"]], deletes=True)
+
+    async def soma_rehearse_1_withdraw_invitations(
+        self: Orgs, org: Value, soma_items: Value
+    ) -> Value:
+        for i in soma_items:
+            _last = await self.invitations.delete([org, i["email"]])
+
+    def soma_keys_1_address_released(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, email: Value, i: Value
+    ) -> None:
+        soma_keys.key(self.invitations, [i["org"], email], deletes=True)
+
+    async def soma_rehearse_1_address_released(
+        self: Orgs, email: Value, soma_items: Value
+    ) -> Value:
+        for i in soma_items:
+            _last = await self.invitations.delete([i["org"], email])
+
+    def soma_keys_close_org(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_owned_org, org, None)
+        soma_keys.row(self.orgs, org)
+
+    def soma_keys_1_close_org(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value, m: Value
+    ) -> None:
+        soma_keys.key(self.members, [org, m["user"]], deletes=True)
+
+    async def soma_rehearse_1_close_org(self: Orgs, org: Value, soma_items: Value) -> Value:
+        for m in soma_items:
+            _last = await self.members.delete([org, m["user"]])
+
     def soma_keys_visible_org(
         self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
         soma_keys.row(self.orgs, id_)
+
+    def soma_keys_owned_org(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.row(self.orgs, org)
+        soma_keys.call(self.soma_keys_visible_org, org)
 
     def soma_keys__tenant_role(
         self: Orgs, soma_keys: read_ahead.KeyCollector, caller: Value = None, org: Value = None
@@ -928,7 +1376,7 @@ class _OrgsBase(Cell):
         _row_key: Value = None,
         m: Value = None,
     ) -> None:
-        soma_keys.row(self.invitations, [m["org"], m["email"]])
+        soma_keys.row(self.app.Accounts.accounts, m["user"])
 
     def soma_keys__policy_4_members(
         self: Orgs,
@@ -964,6 +1412,17 @@ class _OrgsBase(Cell):
         _row_key: Value = None,
         i: Value = None,
     ) -> None:
+        soma_keys.row(self.app.Accounts.accounts, ops.entry(caller, "user"))
+        soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
+
+    def soma_keys__policy_8_invitations(
+        self: Orgs,
+        soma_keys: read_ahead.KeyCollector,
+        caller: Value = None,
+        _row_key: Value = None,
+        i: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_admin, i["org"], i["sender"])
         soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
 
     def soma_keys__tenant_has_member(

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from ._accounts_base import _PLANS, _AccountsBase
-from ._somart import AudienceSpec, Prop, SlotDecl, Value, handler, ops, preempt, std
-from .types import Profile
+from ._somart import AudienceSpec, Prop, SlotDecl, Value, call_python, handler, ops, preempt, std
+from .types import Account, Profile
 
 
 class Accounts(_AccountsBase):
-    """cell Accounts — accounts.cell:14"""
+    """cell Accounts — accounts.cell:17"""
 
     @handler(
         "request_link",
@@ -21,7 +21,7 @@ class Accounts(_AccountsBase):
         ),
     )
     async def request_link(self, email: str) -> Value:
-        """on request_link(email: String [email, max_length(254)]) — accounts.cell:27"""
+        """on request_link(email: String [email, max_length(254)]) — accounts.cell:29"""
         self.soma_later(
             "Accounts",
             "mail_link",
@@ -35,29 +35,23 @@ class Accounts(_AccountsBase):
 
     @handler("mail_link", "email: String", returns="String", outside=True)
     async def mail_link(self, email: str) -> str:
-        """on mail_link(email: String) — accounts.cell:41"""
+        """on mail_link(email: String) — accounts.cell:43"""
         token: str = std.uuid()
-        link = "".join(
-            [
-                str(self.app.settings.read("SITE_URL")),
-                "/password#",
-                str(std.url_encode({"email": email, "token": token})),
-            ]
-        )
+        path = "".join(["/password#", str(std.url_encode({"email": email, "token": token}))])
         await self.app.Mail.send(
-            email, "Choose your password", f"This link works for 30 minutes: {link}"
+            email, "Choose your password", "This link works for 30 minutes:", path
         )
         return ops.typed(std.sha256(token))
 
     @handler("mail_link_done", "email: String", "hash: String")
     async def mail_link_done(self, email: str, hash_: str) -> Value:
-        """on mail_link_done(email: String, hash: String) — accounts.cell:47"""
+        """on mail_link_done(email: String, hash: String) — accounts.cell:49"""
         await self.token_hashes.set(email, self.app.codecs.checked(hash_, "token_hashes", "String"))
         return None
 
     @handler("mail_link_failed", "email: String", "error: Map")
     def mail_link_failed(self, email: str, error: dict[str, Value]) -> Value:
-        """on mail_link_failed(email: String, error: Map) — accounts.cell:48"""
+        """on mail_link_failed(email: String, error: Map) — accounts.cell:50"""
         std.print(f"a link was not sent: {ops.text(error)}")
         return None
 
@@ -72,27 +66,32 @@ class Accounts(_AccountsBase):
         returns="Profile",
     )
     async def set_password(self, req: Value, email: str, token: str, password: str) -> Profile:
-        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:50"""
+        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:52"""
         if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
             raise ops.rejected(400, "The link is used up or has expired.")
-        await self.token_hashes.delete(email)
+        user: Value = _value if (_value := await self.user_with(email)) is not None else std.uuid()
         known: Value = (
-            _value
-            if (_value := await self.accounts.get(email)) is not None
+            _value_2
+            if (_value_2 := await self.accounts.get(user)) is not None
             else {"joined": std.utc_now()}
         )
-        account: Value = std.with_(
-            known, "email", email, "password_hash", await std.hash_password(password)
+        await self.accounts.set(
+            user,
+            self.app.codecs.checked(
+                std.with_(
+                    known, "email", email, "password_hash", await self.checked_hash(password)
+                ),
+                "accounts",
+                "Account",
+            ),
         )
-        await self.accounts.set(email, self.app.codecs.checked(account, "accounts", "Account"))
-        await std.reset_rate_limit("login", {"email": email, "ip": ops.entry(req, "ip")})
         await std.reset_rate_limit("login", {"email": email})
-        std.sign_out(email)
-        std.sign_in(email, self.roles_of(email))
-        return ops.typed(self.app.codecs.returned(account, "Profile", "set_password"))
+        await self.revoke_access(user, email)
+        return await self.start_session(req, user)
 
     @handler(
         "login",
+        "req: Request",
         "email: String [email, max_length(254)]",
         "password: String [max_length(200)]",
         http_route="POST /api/login",
@@ -103,56 +102,279 @@ class Accounts(_AccountsBase):
         ),
         returns="Profile",
     )
-    async def login(self, email: str, password: str) -> Profile:
-        """on login(email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:66"""
-        account = await self.accounts.get(std.lowercase(email))
-        _value: Value
-        if account is None:
-            _value = None
+    async def login(self, req: Value, email: str, password: str) -> Profile:
+        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:65"""
+        user: Value = _value if (_value := await self.user_with(email)) is not None else ""
+        _value_2: Value
+        _subject: Value = await self.accounts.get(user)
+        if _subject is None:
+            _value_2 = None
         else:
-            the_value = account
-            _value = the_value["password_hash"]
-        if not (await std.check_password(password, _value) and account is not None):
+            the_value = _subject
+            _value_2 = the_value["password_hash"]
+        if not await std.check_password(password, _value_2):
             raise ops.rejected(401, "The address or the password is wrong.")
-        std.sign_in(account["email"], self.roles_of(account["email"]))
-        return ops.typed(self.app.codecs.returned(account, "Profile", "login"))
-
-    @handler("roles_of", "email: String", returns="List<String>")
-    def roles_of(self, email: str) -> list[str]:
-        """on roles_of(email: String) — accounts.cell:83"""
-        if any(
-            std.lowercase(address) == email
-            for address in preempt.paced(self.app.settings.read("OPERATORS"))
-        ):
-            return ops.typed(["operator"])
-        else:
-            return ops.typed([])
-
-    @handler("end_sessions", "email: String")
-    def end_sessions(self, email: str) -> Value:
-        """on end_sessions(email: String) — accounts.cell:88"""
-        std.sign_out(std.lowercase(email))
-        return None
+        return await self.start_session(req, user)
 
     @handler("logout", http_route="POST /api/logout", status=204, user=True)
     def logout(self) -> Value:
-        """on logout() — accounts.cell:90"""
+        """on logout() — accounts.cell:81"""
         std.sign_out()
         return None
 
     @handler("me", "req: Request", http_route="GET /api/me", returns="Profile", user=True)
     async def me(self, req: Value) -> Profile:
-        """on me(req: Request) — accounts.cell:92"""
-        _subject: Value = await self.accounts.get(ops.entry(req, "user"))
+        """on me(req: Request) — accounts.cell:83"""
+        return ops.typed(
+            self.app.codecs.returned(
+                std.merge(
+                    {"id": ops.entry(req, "user")},
+                    std.with_(await self.account_of(ops.entry(req, "user"))),
+                ),
+                "Profile",
+                "me",
+            )
+        )
+
+    @handler(
+        "change_password",
+        "req: Request",
+        "current_password: String [max_length(200)]",
+        "password: String [min_length(8), max_length(200)]",
+        http_route="PUT /api/me/password",
+        rate_limits=(("Accounts.change_password", 10, 3600000, "user", False),),
+        returns="Profile",
+        user=True,
+    )
+    async def change_password(self, req: Value, current_password: str, password: str) -> Profile:
+        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell:85"""
+        account = await self.reauthenticate(ops.entry(req, "user"), current_password)
+        await self.accounts.set(
+            ops.entry(req, "user"),
+            self.app.codecs.checked(
+                std.with_(account, "password_hash", await self.checked_hash(password)),
+                "accounts",
+                "Account",
+            ),
+        )
+        await self.notify(account["email"], "Your password has changed")
+        await self.revoke_access(ops.entry(req, "user"), account["email"])
+        return await self.start_session(req, ops.entry(req, "user"))
+
+    @handler(
+        "request_email_change",
+        "req: Request",
+        "email: String [email, max_length(254)]",
+        "password: String [max_length(200)]",
+        http_route="POST /api/me/email-links",
+        status=202,
+        rate_limits=(("Accounts.request_email_change", 10, 3600000, "user", False),),
+        user=True,
+    )
+    async def request_email_change(self, req: Value, email: str, password: str) -> Value:
+        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:95"""
+        await self.reauthenticate(ops.entry(req, "user"), password)
+        self.soma_later(
+            "Accounts",
+            "mail_confirmation",
+            ops.entry(req, "user"),
+            std.lowercase(email),
+            tries=10,
+            shortest=5_000,
+            longest=600_000,
+            to=AudienceSpec("caller"),
+        )
+        return None
+
+    @handler("mail_confirmation", "user: String", "email: String", returns="String", outside=True)
+    async def mail_confirmation(self, user: str, email: str) -> str:
+        """on mail_confirmation(user: String, email: String) — accounts.cell:102"""
+        token: str = std.uuid()
+        path = "".join(["/email#", str(std.url_encode({"email": email, "token": token}))])
+        await self.app.Mail.send(
+            email, "Confirm your new address", "This link works for 30 minutes:", path
+        )
+        return ops.typed(std.sha256(token))
+
+    @handler("mail_confirmation_done", "user: String", "email: String", "token_hash: String")
+    async def mail_confirmation_done(self, user: str, email: str, token_hash: str) -> Value:
+        """on mail_confirmation_done(user: String, email: String, token_hash: String) — accounts.cell:108"""
+        await self.email_changes.set(
+            user,
+            self.app.codecs.checked(
+                {"email": email, "token_hash": token_hash}, "email_changes", "EmailChange"
+            ),
+        )
+        return None
+
+    @handler("mail_confirmation_failed", "user: String", "email: String", "error: Map")
+    def mail_confirmation_failed(self, user: str, email: str, error: dict[str, Value]) -> Value:
+        """on mail_confirmation_failed(user: String, email: String, error: Map) — accounts.cell:111"""
+        std.print(f"a link was not sent: {ops.text(error)}")
+        return None
+
+    @handler(
+        "change_email",
+        "req: Request",
+        "email: String [email, max_length(254)]",
+        "token: String",
+        http_route="PUT /api/me/email",
+        returns="Profile",
+        user=True,
+    )
+    async def change_email(self, req: Value, email: str, token: str) -> Profile:
+        """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell:116"""
+        change = await self.email_changes.get(ops.entry(req, "user"))
+        _value: Value
+        if change is None:
+            _value = None
+        else:
+            the_value = change
+            _value = the_value["email"]
+        _holds = ops.eq(_value, email)
+        if _holds:
+            _value_2: Value
+            if change is None:
+                _value_2 = None
+            else:
+                the_value_2 = change
+                _value_2 = the_value_2["token_hash"]
+            _holds = ops.eq(_value_2, std.sha256(token))
+        if not _holds:
+            raise ops.rejected(400, "The link is used up, has expired or is for another account.")
+        if await self.user_with(email) is not None:
+            raise ops.rejected(409, "This address has an account.")
+        account = await self.account_of(ops.entry(req, "user"))
+        await self.emit_async("address_released", account["email"])
+        await self.accounts.set(
+            ops.entry(req, "user"),
+            self.app.codecs.checked(std.with_(account, "email", email), "accounts", "Account"),
+        )
+        await self.notify(account["email"], f"Your address has changed to {ops.text(email)}")
+        await self.revoke_access(ops.entry(req, "user"), account["email"])
+        return await self.start_session(req, ops.entry(req, "user"))
+
+    @handler(
+        "delete_account",
+        "req: Request",
+        "password: String [max_length(200)]",
+        http_route="POST /api/me/deletion",
+        status=204,
+        rate_limits=(("Accounts.delete_account", 10, 3600000, "user", False),),
+        user=True,
+    )
+    async def delete_account(self, req: Value, password: str) -> Value:
+        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell:129"""
+        email_in_parts = await self.reauthenticate(ops.entry(req, "user"), password)
+        email = email_in_parts["email"]
+        await self.emit_async("account_closing", ops.entry(req, "user"))
+        await self.emit_async("address_released", email)
+        await self.accounts.delete(ops.entry(req, "user"))
+        return await self.revoke_access(ops.entry(req, "user"), email)
+
+    @handler("start_session", "req: Request", "user: String", returns="Profile")
+    async def start_session(self, req: Value, user: str) -> Profile:
+        """on start_session(req: Request, user: String) — accounts.cell:140"""
+        email_joined_in_parts = await self.account_of(user)
+        email = email_joined_in_parts["email"]
+        joined = email_joined_in_parts["joined"]
+        is_operator: bool = any(
+            ops.eq(std.lowercase(address), email)
+            for address in preempt.paced(self.app.settings.read("OPERATORS"))
+        )
+        await std.reset_rate_limit("login", {"email": email, "ip": ops.entry(req, "ip")})
+        std.sign_in(user, ["operator"] if is_operator else [])
+        return ops.typed({"id": user, "email": email, "joined": joined})
+
+    @handler("revoke_access", "user: String", "email: String")
+    async def revoke_access(self, user: str, email: str) -> Value:
+        """on revoke_access(user: String, email: String) — accounts.cell:149"""
+        std.sign_out(user)
+        await self.token_hashes.delete(email)
+        return await self.email_changes.delete(user)
+
+    @handler("end_sessions", "email: String")
+    async def end_sessions(self, email: str) -> Value:
+        """on end_sessions(email: String) — accounts.cell:156"""
+        _value: Value
+        _subject: Value = await self.user_with(email)
+        the_value = _subject
+        if the_value is None:
+            raise ops.rejected(404, "No account has this address.")
+        _value = the_value
+        std.sign_out(_value)
+        return None
+
+    @handler("reauthenticate", "user: String", "password: String", returns="Account")
+    async def reauthenticate(self, user: str, password: str) -> Account:
+        """on reauthenticate(user: String, password: String) — accounts.cell:161"""
+        account = await self.account_of(user)
+        if not await std.check_password(password, account["password_hash"]):
+            raise ops.rejected(403, "The password is wrong.")
+        return account
+
+    @handler("checked_hash", "password: String", returns="String")
+    async def checked_hash(self, password: str) -> str:
+        """on checked_hash(password: String) — accounts.cell:167"""
+        if await self.is_common(password):
+            raise ops.rejected(422, "This password is too common. Try several words.")
+        return ops.typed(await std.hash_password(password))
+
+    @handler("is_common", "password: String", returns="Bool", python="thread")
+    async def is_common(self, password: str) -> bool:
+        """on is_common(password: String) — accounts.cell:171"""
+        return ops.typed(
+            await call_python(self, "is_common", "passwords:is_common", password, pure=True)
+        )
+
+    @handler("notify", "email: String", "subject: String")
+    async def notify(self, email: str, subject: str) -> Value:
+        """on notify(email: String, subject: String) — accounts.cell:173"""
+        text = "If you did not do this, contact us at once."
+        self.soma_later(
+            "Mail",
+            "send",
+            email,
+            subject,
+            text,
+            tries=10,
+            shortest=5_000,
+            longest=600_000,
+            to=AudienceSpec("caller"),
+        )
+        return None
+
+    @handler("account_of", "user: String", returns="Account")
+    async def account_of(self, user: str) -> Account:
+        """on account_of(user: String) — accounts.cell:178"""
+        _subject: Value = await self.accounts.get(user)
         the_value = _subject
         if the_value is None:
             raise ops.rejected(401, "This account no longer exists.")
-        return ops.typed(self.app.codecs.returned(the_value, "Profile", "me"))
+        return ops.typed(the_value)
+
+    @handler("email_of", "user: String", returns="String")
+    async def email_of(self, user: str) -> str:
+        """on email_of(user: String) — accounts.cell:181"""
+        _value: Value
+        _subject: Value = await self.accounts.get(user)
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["email"]
+        return ops.typed(_value if _value is not None else "")
+
+    @handler("user_with", "email: String", returns="String?")
+    async def user_with(self, email: str) -> str | None:
+        """on user_with(email: String) — accounts.cell:184"""
+        address: str = std.lowercase(email)
+        return ops.typed(await self.soma_query_user_with_accounts(address).run_async())
 
     accounts = SlotDecl(
         "accounts",
         "Map<String, Account>",
-        (Prop("persistent"),),
+        (Prop("persistent"), Prop("unique", "email")),
         shared=True,
         **_PLANS.layout("Accounts.accounts"),
     )
@@ -162,4 +384,11 @@ class Accounts(_AccountsBase):
         (Prop("persistent"), Prop("ttl", 1800000)),
         shared=True,
         **_PLANS.layout("Accounts.token_hashes"),
+    )
+    email_changes = SlotDecl(
+        "email_changes",
+        "Map<String, EmailChange>",
+        (Prop("persistent"), Prop("ttl", 1800000)),
+        shared=True,
+        **_PLANS.layout("Accounts.email_changes"),
     )

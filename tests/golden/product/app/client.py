@@ -16,7 +16,10 @@ __all__ = [
     "AsyncNotesClient",
     "AsyncOrgsClient",
     "Client",
+    "Colleague",
     "Draft",
+    "Edit",
+    "EmailChange",
     "Invitation",
     "Membership",
     "Note",
@@ -25,6 +28,7 @@ __all__ = [
     "Org",
     "OrgsClient",
     "PatchOfDraft",
+    "PatchOfEdit",
     "Profile",
     "ServiceError",
     "Team",
@@ -33,21 +37,31 @@ __all__ = [
 _OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Draft": {"title": "String", "body": "String"},
+    "Edit": {"title": "String", "body": "String", "seen": "PatchOfDraft"},
     "Note": {"id": "Int", "org": "Int", "author": "String", "title": "String", "body": "String"},
     "NotePage": {"items": "List<Note>", "total": "Int", "has_more": "Bool"},
-    "Org": {"id": "Int", "name": "String", "owner": "String"},
-    "Membership": {"org": "Int", "email": "String", "role": "Role"},
-    "Invitation": {"org": "Int", "email": "String", "role": "Role", "org_name": "String"},
+    "Org": {"id": "Int", "name": "String", "owner": "String?"},
+    "Membership": {"org": "Int", "user": "String", "role": "Role"},
+    "Invitation": {
+        "org": "Int",
+        "email": "String",
+        "role": "Role",
+        "org_name": "String",
+        "sender": "String",
+    },
+    "Colleague": {"org": "Int", "user": "String", "role": "Role", "email": "String"},
     "Team": {
         "id": "Int",
         "name": "String",
-        "owner": "String",
-        "members": "List<Membership>",
+        "owner": "String?",
+        "members": "List<Colleague>",
         "invitations": "List<Invitation>",
     },
-    "Profile": {"email": "String", "joined": "DateTime"},
     "Account": {"email": "String", "joined": "DateTime", "password_hash": "String"},
+    "Profile": {"id": "String", "email": "String", "joined": "DateTime"},
+    "EmailChange": {"email": "String", "token_hash": "String"},
     "PatchOfDraft": {"title": "String", "body": "String"},
+    "PatchOfEdit": {"title": "String", "body": "String", "seen": "PatchOfDraft"},
 }
 
 
@@ -56,6 +70,14 @@ class Draft(TypedDict):
 
     title: str
     body: NotRequired[str]
+
+
+class Edit(TypedDict):
+    """cell type Edit"""
+
+    title: str
+    body: NotRequired[str]
+    seen: PatchOfDraft
 
 
 class Note(TypedDict):
@@ -81,14 +103,14 @@ class Org(TypedDict):
 
     id: int
     name: str
-    owner: str
+    owner: NotRequired[str | None]
 
 
 class Membership(TypedDict):
     """cell type Membership"""
 
     org: int
-    email: str
+    user: str
     role: Literal["admin", "member"]
 
 
@@ -99,6 +121,16 @@ class Invitation(TypedDict):
     email: str
     role: Literal["admin", "member"]
     org_name: str
+    sender: str
+
+
+class Colleague(TypedDict):
+    """cell type Colleague"""
+
+    org: int
+    user: str
+    role: Literal["admin", "member"]
+    email: str
 
 
 class Team(TypedDict):
@@ -106,16 +138,9 @@ class Team(TypedDict):
 
     id: int
     name: str
-    owner: str
-    members: list[Membership]
+    owner: NotRequired[str | None]
+    members: list[Colleague]
     invitations: list[Invitation]
-
-
-class Profile(TypedDict):
-    """cell type Profile"""
-
-    email: str
-    joined: _datetime.datetime
 
 
 class Account(TypedDict):
@@ -126,11 +151,34 @@ class Account(TypedDict):
     password_hash: str
 
 
+class Profile(TypedDict):
+    """cell type Profile"""
+
+    id: str
+    email: str
+    joined: _datetime.datetime
+
+
+class EmailChange(TypedDict):
+    """cell type EmailChange"""
+
+    email: str
+    token_hash: str
+
+
 class PatchOfDraft(TypedDict):
     """cell type PatchOfDraft"""
 
     title: NotRequired[str]
     body: NotRequired[str]
+
+
+class PatchOfEdit(TypedDict):
+    """cell type PatchOfEdit"""
+
+    title: NotRequired[str]
+    body: NotRequired[str]
+    seen: NotRequired[PatchOfDraft]
 
 
 class Client(BaseClient):
@@ -161,19 +209,26 @@ class Client(BaseClient):
         result: Note = self._request("GET /api/notes/{id}", {"id": id_}, "Note")
         return result
 
-    def edit_note(self, id_: int, change: PatchOfDraft) -> Note:
-        """on edit_note(id: Int, change: PatchOfDraft)"""
+    def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
+        """on edit_note(id: Int, edit: PatchOfEdit)"""
         result: Note = self._request(
-            "PATCH /api/notes/{id}",
-            {"id": id_, "change": change},
-            "Note",
-            {"change": ("body", "change")},
+            "PATCH /api/notes/{id}", {"id": id_, "edit": edit}, "Note", {"edit": ("body", "edit")}
         )
         return result
 
     def delete_note(self, id_: int) -> None:
         """on delete_note(id: Int)"""
         result: None = self._request("DELETE /api/notes/{id}", {"id": id_}, "")
+        return result
+
+    def export_org(self, org: int) -> Value:
+        """on export_org(org: Int)"""
+        result: Value = self._request("GET /api/orgs/{org}/export", {"org": org}, "")
+        return result
+
+    def delete_org(self, org: int) -> Value:
+        """on delete_org(org: Int)"""
+        result: Value = self._request("DELETE /api/orgs/{org}", {"org": org}, "")
         return result
 
     @_builtins.property
@@ -220,19 +275,26 @@ class AsyncClient(BaseAsyncClient):
         result: Note = await self._request_async("GET /api/notes/{id}", {"id": id_}, "Note")
         return result
 
-    async def edit_note(self, id_: int, change: PatchOfDraft) -> Note:
-        """on edit_note(id: Int, change: PatchOfDraft)"""
+    async def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
+        """on edit_note(id: Int, edit: PatchOfEdit)"""
         result: Note = await self._request_async(
-            "PATCH /api/notes/{id}",
-            {"id": id_, "change": change},
-            "Note",
-            {"change": ("body", "change")},
+            "PATCH /api/notes/{id}", {"id": id_, "edit": edit}, "Note", {"edit": ("body", "edit")}
         )
         return result
 
     async def delete_note(self, id_: int) -> None:
         """on delete_note(id: Int)"""
         result: None = await self._request_async("DELETE /api/notes/{id}", {"id": id_}, "")
+        return result
+
+    async def export_org(self, org: int) -> Value:
+        """on export_org(org: Int)"""
+        result: Value = await self._request_async("GET /api/orgs/{org}/export", {"org": org}, "")
+        return result
+
+    async def delete_org(self, org: int) -> Value:
+        """on delete_org(org: Int)"""
+        result: Value = await self._request_async("DELETE /api/orgs/{org}", {"org": org}, "")
         return result
 
     @_builtins.property
@@ -270,6 +332,11 @@ class OrgsClient(BaseClient):
     def team(self, org: int) -> Team:
         """on team(org: Int)"""
         result: Team = self._request("GET /api/orgs/{org}", {"org": org}, "Team")
+        return result
+
+    def set_owner(self, org: int, email: str) -> None:
+        """on set_owner(org: Int, email: String)"""
+        result: None = self._request("PUT /api/orgs/{org}/owner", {"org": org, "email": email}, "")
         return result
 
     def set_role(self, org: int, email: str, role: Literal["admin", "member"]) -> None:
@@ -330,6 +397,13 @@ class AsyncOrgsClient(BaseAsyncClient):
     async def team(self, org: int) -> Team:
         """on team(org: Int)"""
         result: Team = await self._request_async("GET /api/orgs/{org}", {"org": org}, "Team")
+        return result
+
+    async def set_owner(self, org: int, email: str) -> None:
+        """on set_owner(org: Int, email: String)"""
+        result: None = await self._request_async(
+            "PUT /api/orgs/{org}/owner", {"org": org, "email": email}, ""
+        )
         return result
 
     async def set_role(self, org: int, email: str, role: Literal["admin", "member"]) -> None:
@@ -410,6 +484,34 @@ class AccountsClient(BaseClient):
         result: Profile = self._request("GET /api/me", {}, "Profile")
         return result
 
+    def change_password(self, current_password: str, password: str) -> Profile:
+        """on change_password(current_password: String [max_length(200)], password: String [min_length(8), max_length(200)])"""
+        result: Profile = self._request(
+            "PUT /api/me/password",
+            {"current_password": current_password, "password": password},
+            "Profile",
+        )
+        return result
+
+    def request_email_change(self, email: str, password: str) -> Value:
+        """on request_email_change(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        result: Value = self._request(
+            "POST /api/me/email-links", {"email": email, "password": password}, ""
+        )
+        return result
+
+    def change_email(self, email: str, token: str) -> Profile:
+        """on change_email(email: String [email, max_length(254)], token: String)"""
+        result: Profile = self._request(
+            "PUT /api/me/email", {"email": email, "token": token}, "Profile"
+        )
+        return result
+
+    def delete_account(self, password: str) -> None:
+        """on delete_account(password: String [max_length(200)])"""
+        result: None = self._request("POST /api/me/deletion", {"password": password}, "")
+        return result
+
 
 class AsyncAccountsClient(BaseAsyncClient):
     """`AccountsClient` for asyncio and trio."""
@@ -444,6 +546,36 @@ class AsyncAccountsClient(BaseAsyncClient):
     async def me(self) -> Profile:
         """on me()"""
         result: Profile = await self._request_async("GET /api/me", {}, "Profile")
+        return result
+
+    async def change_password(self, current_password: str, password: str) -> Profile:
+        """on change_password(current_password: String [max_length(200)], password: String [min_length(8), max_length(200)])"""
+        result: Profile = await self._request_async(
+            "PUT /api/me/password",
+            {"current_password": current_password, "password": password},
+            "Profile",
+        )
+        return result
+
+    async def request_email_change(self, email: str, password: str) -> Value:
+        """on request_email_change(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        result: Value = await self._request_async(
+            "POST /api/me/email-links", {"email": email, "password": password}, ""
+        )
+        return result
+
+    async def change_email(self, email: str, token: str) -> Profile:
+        """on change_email(email: String [email, max_length(254)], token: String)"""
+        result: Profile = await self._request_async(
+            "PUT /api/me/email", {"email": email, "token": token}, "Profile"
+        )
+        return result
+
+    async def delete_account(self, password: str) -> None:
+        """on delete_account(password: String [max_length(200)])"""
+        result: None = await self._request_async(
+            "POST /api/me/deletion", {"password": password}, ""
+        )
         return result
 
 

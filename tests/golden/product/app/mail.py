@@ -3,46 +3,61 @@
 from __future__ import annotations
 
 from ._mail_base import _MailBase
-from ._somart import Value, handler, ops, std
+from ._somart import Value, call_python, handler, ops, std
 
 
 class Mail(_MailBase):
-    """cell Mail — mail.cell:9"""
+    """cell Mail — mail.cell:10"""
 
-    @handler("send", "to: String", "subject: String", "text: String", outside=True)
-    async def send(self, to: str, subject: str, text: str) -> Value:
-        """on send(to: String, subject: String, text: String) — mail.cell:11"""
-        if self.app.settings.read("MAIL_URL") == "":
-            std.print(f"Mail to {to}: {subject}. {text}")
-            return None
-        key = self.app.settings.read("MAIL_KEY")
-        if key is None:
-            raise ops.rejected(500, "MAIL_URL is set, but MAIL_KEY is not")
-        headers: Value = {
-            "Authorization": f"Bearer {key}",
-            "Idempotency-Key": std.sha256(std.call_key() + text),
-        }
-        json_: Value = {
-            "from": self.app.settings.read("MAIL_FROM"),
-            "to": to,
-            "subject": subject,
-            "text": text,
-        }
-        reply: Value = await std.http_request(
-            "POST", self.app.settings.read("MAIL_URL"), {"headers": headers, "json": json_}
-        )
-        if ops.lt(ops.entry(reply, "status"), 200) or ops.gt(ops.entry(reply, "status"), 299):
-            raise ops.rejected(
-                502,
-                "".join(
-                    [
-                        "the mail was not sent: ",
-                        ops.text(
-                            _value
-                            if (_value := ops.entry(reply, "error")) is not None
-                            else ops.entry(reply, "status")
-                        ),
-                    ]
-                ),
+    @handler(
+        "send", "to: String", "subject: String", "text: String", 'path: String = "/"', outside=True
+    )
+    async def send(self, to: str, subject: str, text: str, path: str = "/") -> Value:
+        """on send(to: String, subject: String, text: String, path: String = "/") — mail.cell:12"""
+        link = ops.add(self.app.settings.read("SITE_URL"), path)
+        server: Value = _value if (_value := self.app.settings.read("MAIL_URL")) is not None else ""
+        if ops.eq(server, ""):
+            std.print(
+                f"Mail to {ops.text(to)}: {ops.text(subject)}. {ops.text(text)} {ops.text(link)}"
             )
-        return None
+            return None
+        host = ops.index(
+            std.split(ops.index(std.split(self.app.settings.read("SITE_URL"), "/"), 2), ":"), 0
+        )
+        sender: Value = (
+            _value_2
+            if (_value_2 := self.app.settings.read("MAIL_FROM")) is not None
+            else f"no-reply@{ops.text(host)}"
+        )
+        html: Value = std.markup(
+            "".join(
+                [
+                    "<h2>",
+                    std.in_text(subject),
+                    "</h2><p>",
+                    std.in_text(text),
+                    "</p><p><a",
+                    std.optional_attribute(' href="', std.in_address, link),
+                    ">",
+                    std.in_text(link),
+                    "</a></p>",
+                ]
+            )
+        )
+        return await self.smtp(
+            server,
+            ops.typed(
+                {
+                    "sender": sender,
+                    "to": to,
+                    "subject": subject,
+                    "text": f"{ops.text(text)}\n\n{ops.text(link)}",
+                    "html": ops.text(html),
+                }
+            ),
+        )
+
+    @handler("smtp", "url: String", "mail: Map<String, String>", outside=True, python="thread")
+    async def smtp(self, url: str, mail: dict[str, str]) -> Value:
+        """on smtp(url: String, mail: Map<String, String>) — mail.cell:25"""
+        return await call_python(self, "smtp", "mailer:send", url, mail)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from ._notes_base import _PLANS, _NotesBase
-from ._somart import Prop, SlotDecl, Value, handler, ops, std
-from .types import Draft, Note, NotePage, PatchOfDraft
+from ._somart import AudienceSpec, Prop, SlotDecl, Value, handler, ops, preempt, read_ahead, std
+from .types import Draft, Note, NotePage, PatchOfEdit
 
 
 class Notes(_NotesBase):
-    """cell Notes — main.cell:17"""
+    """cell Notes — main.cell:21"""
 
     @handler(
         "list_notes",
@@ -20,7 +20,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def list_notes(self, org: int, q: str = "", page: int = 1) -> NotePage:
-        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell:32"""
+        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell:38"""
         matches: list[Value] = self.soma_query_list_notes_matches(org, q)
         items: list[Value] = await self.soma_query_list_notes_items(matches, page).run_async()
         total: int = await self.soma_query_list_notes_total(matches).run_async()
@@ -37,7 +37,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def add_note(self, req: Value, org: int, draft: Draft) -> Note:
-        """on add_note(req: Request, org: Int, draft: Draft) — main.cell:46"""
+        """on add_note(req: Request, org: Int, draft: Draft) — main.cell:52"""
         note: Value = std.merge(
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
             std.with_(draft),
@@ -49,7 +49,7 @@ class Notes(_NotesBase):
 
     @handler("show_note", "id: Int", http_route="GET /api/notes/{id}", returns="Note", user=True)
     async def show_note(self, id_: int) -> Note:
-        """on show_note(id: Int) — main.cell:54"""
+        """on show_note(id: Int) — main.cell:60"""
         _subject: Value = await self.notes.get(id_)
         the_value = _subject
         if the_value is None:
@@ -59,28 +59,79 @@ class Notes(_NotesBase):
     @handler(
         "edit_note",
         "id: Int",
-        "change: PatchOfDraft",
+        "edit: PatchOfEdit",
         http_route="PATCH /api/notes/{id}",
         returns="Note",
         user=True,
     )
-    async def edit_note(self, id_: int, change: PatchOfDraft) -> Note:
-        """on edit_note(id: Int, change: PatchOfDraft) — main.cell:58"""
-        note: Value = std.merge(std.with_(await self.show_note(id_)), std.with_(change))
+    async def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
+        """on edit_note(id: Int, edit: PatchOfEdit) — main.cell:64"""
+        stored = await self.show_note(id_)
+        expected: Value = std.merge(
+            std.with_(stored),
+            std.with_(_value if (_value := ops.entry(edit, "seen")) is not None else {}),
+        )
+        if ops.ne(stored, expected):
+            raise ops.rejected(409, "Somebody else has changed this note.")
+        note: Value = std.merge(std.with_(stored), std.with_(std.without(edit, "seen")))
         await self.notes.set_checked(id_, note)
         return ops.typed(note)
 
     @handler("delete_note", "id: Int", http_route="DELETE /api/notes/{id}", status=204, user=True)
     async def delete_note(self, id_: int) -> Value:
-        """on delete_note(id: Int) — main.cell:64"""
+        """on delete_note(id: Int) — main.cell:73"""
         if not await self.notes.delete(id_):
             raise ops.rejected(404, "There is no such note.")
         return None
 
+    @handler(
+        "export_org", "req: Request", "org: Int", http_route="GET /api/orgs/{org}/export", user=True
+    )
+    async def export_org(self, req: Value, org: int) -> Value:
+        """on export_org(req: Request, org: Int) — main.cell:77"""
+        if not await self.app.Orgs.is_admin(org, ops.entry(req, "user")):
+            raise ops.rejected(403, "Only admins can export.")
+        std.end_access_check()
+        return self.soma_query_export_org_notes(org)
+
+    @handler(
+        "delete_org",
+        "req: Request",
+        "org: Int",
+        http_route="DELETE /api/orgs/{org}",
+        status=202,
+        user=True,
+    )
+    async def delete_org(self, req: Value, org: int) -> Value:
+        """on delete_org(req: Request, org: Int) — main.cell:82"""
+        await self.app.Orgs.close_org(org, ops.entry(req, "user"))
+        self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
+        return None
+
+    @handler("erase_org", "org: Int")
+    async def erase_org(self, org: int) -> Value:
+        """on erase_org(org: Int) — main.cell:89"""
+        batch: list[Value] = await self.soma_query_erase_org_batch(org).run_async()
+        for note in read_ahead.items(
+            batch, self.soma_keys_2_erase_org, rehearsal=[self.soma_rehearse_2_erase_org]
+        ):
+            if preempt.due:
+                preempt.poll()
+            await self.notes.delete(note["id"])
+        if ops.eq(batch, []):
+            return await self.app.Orgs.orgs.delete(org)
+        else:
+            self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
+            return None
+
     notes = SlotDecl(
         "notes",
         "Map<Int, Note>",
-        (Prop("persistent"), Prop("versioned"), Prop("references", "org -> orgs")),
+        (
+            Prop("persistent"),
+            Prop("versioned", 7776000000, "ms"),
+            Prop("references", "org -> orgs"),
+        ),
         shared=True,
         **_PLANS.layout("Notes.notes"),
     )

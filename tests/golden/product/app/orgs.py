@@ -3,21 +3,33 @@
 from __future__ import annotations
 
 from ._orgs_base import _PLANS, _OrgsBase
-from ._somart import AudienceSpec, Lambda, Prop, SlotDecl, Value, Variant, handler, ops, std
+from ._somart import (
+    AudienceSpec,
+    Lambda,
+    Prop,
+    SlotDecl,
+    Value,
+    Variant,
+    handler,
+    ops,
+    preempt,
+    read_ahead,
+    std,
+)
 from .types import Invitation, Org, Role, Team
 
 
 class Orgs(_OrgsBase):
-    """cell Orgs — orgs.cell:14"""
+    """cell Orgs — orgs.cell:17"""
 
     @handler("is_member", "org: Int", "user: String", returns="Bool")
     async def is_member(self, org: int, user: str) -> bool:
-        """on is_member(org: Int, user: String) — orgs.cell:35"""
+        """on is_member(org: Int, user: String) — orgs.cell:38"""
         return ops.typed(await self.members.has([org, user]))
 
     @handler("is_admin", "org: Int", "user: String", returns="Bool")
     async def is_admin(self, org: int, user: str) -> bool:
-        """on is_admin(org: Int, user: String) — orgs.cell:36"""
+        """on is_admin(org: Int, user: String) — orgs.cell:39"""
         _value: Value
         _subject: Value = await self.members.get([org, user])
         if _subject is None:
@@ -38,7 +50,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def create_org(self, req: Value, name: str) -> Org:
-        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell:60"""
+        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell:68"""
         if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
             raise ops.rejected(401, "This account no longer exists.")
         org: Value = {
@@ -52,7 +64,7 @@ class Orgs(_OrgsBase):
             self.app.codecs.checked(
                 {
                     "org": org["id"],
-                    "email": ops.entry(req, "user"),
+                    "user": ops.entry(req, "user"),
                     "role": Variant("Role", "Admin"),
                 },
                 "members",
@@ -63,7 +75,7 @@ class Orgs(_OrgsBase):
 
     @handler("my_orgs", "req: Request", http_route="GET /api/orgs", returns="List<Org>", user=True)
     async def my_orgs(self, req: Value) -> list[Org]:
-        """on my_orgs(req: Request) — orgs.cell:70"""
+        """on my_orgs(req: Request) — orgs.cell:78"""
         _value: Value = await self.soma_query_my_orgs_members(req).run_async()
 
         async def _step(m: Value) -> Value:
@@ -73,13 +85,23 @@ class Orgs(_OrgsBase):
 
     @handler("team", "org: Int", http_route="GET /api/orgs/{org}", returns="Team", user=True)
     async def team(self, org: int) -> Team:
-        """on team(org: Int) — orgs.cell:74"""
+        """on team(org: Int) — orgs.cell:82"""
+        _value_2: Value = await self.visible_org(org)
+        _value: Value = await self.soma_query_team_members(org).run_async()
+
+        async def _step(m: Value) -> Value:
+            return std.with_(m, "email", await self.app.Accounts.email_of(ops.typed(m["user"])))
+
         return ops.typed(
             self.app.codecs.returned(
                 std.with_(
-                    await self.visible_org(org),
+                    _value_2,
                     "members",
-                    await self.soma_query_team_members(org).run_async(),
+                    std.sort_by_keys(
+                        await std.map_async(_value, Lambda("m", _step, batched=True)),
+                        std.Order({"email": "String"}),
+                        ("email", "asc"),
+                    ),
                     "invitations",
                     await self.soma_query_team_invitations(org).run_async(),
                 ),
@@ -87,6 +109,30 @@ class Orgs(_OrgsBase):
                 "team",
             )
         )
+
+    @handler(
+        "set_owner",
+        "req: Request",
+        "org: Int",
+        "email: String",
+        http_route="PUT /api/orgs/{org}/owner",
+        status=204,
+        user=True,
+    )
+    async def set_owner(self, req: Value, org: int, email: str) -> Value:
+        """on set_owner(req: Request, org: Int, email: String) — orgs.cell:95"""
+        owned = await self.owned_org(org, ops.entry(req, "user"))
+        user = await self.member_with(org, email)
+        await self.members.set(
+            [org, user],
+            self.app.codecs.checked(
+                {"org": org, "user": user, "role": Variant("Role", "Admin")},
+                "members",
+                "Membership",
+            ),
+        )
+        await self.orgs.set_checked(org, std.with_(owned, "owner", user))
+        return None
 
     @handler(
         "set_role",
@@ -98,15 +144,17 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def set_role(self, org: int, email: str, role: Role) -> Value:
-        """on set_role(org: Int, email: String, role: Role) — orgs.cell:82"""
-        if email == (await self.visible_org(org))["owner"]:
+        """on set_role(org: Int, email: String, role: Role) — orgs.cell:104"""
+        user = await self.member_with(org, email)
+        if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays an admin.")
-        member = await self.members.get([org, email])
-        if member is None:
-            raise ops.rejected(404, "There is no such member.")
+        if ops.ne(role, Variant("Role", "Admin")):
+            await self.withdraw_invitations(org, user)
         await self.members.set(
-            [org, email],
-            self.app.codecs.checked(std.with_(member, "role", role), "members", "Membership"),
+            [org, user],
+            self.app.codecs.checked(
+                {"org": org, "user": user, "role": role}, "members", "Membership"
+            ),
         )
         return None
 
@@ -119,12 +167,12 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def remove_member(self, org: int, email: str) -> Value:
-        """on remove_member(org: Int, email: String) — orgs.cell:90"""
-        if email == (await self.visible_org(org))["owner"]:
+        """on remove_member(org: Int, email: String) — orgs.cell:113"""
+        user = await self.member_with(org, email)
+        if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays a member.")
-        if not await self.members.delete([org, email]):
-            raise ops.rejected(404, "There is no such member.")
-        return None
+        await self.withdraw_invitations(org, user)
+        return await self.members.delete([org, user])
 
     @handler(
         "invite",
@@ -140,20 +188,31 @@ class Orgs(_OrgsBase):
     async def invite(
         self, req: Value, org: int, email: str, role: Role = Variant("Role", "Member")
     ) -> Value:
-        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell:96"""
+        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell:121"""
         org_name = (await self.visible_org(org))["name"]
         guest: str = std.lowercase(email)
-        if await self.is_member(org, guest):
+        if await self.is_member(
+            org,
+            ops.typed(
+                _value if (_value := await self.app.Accounts.user_with(guest)) is not None else ""
+            ),
+        ):
             raise ops.rejected(409, "This user is a member already.")
         await self.invitations.set(
             [org, guest],
             self.app.codecs.checked(
-                {"org": org, "email": guest, "role": role, "org_name": org_name},
+                {
+                    "org": org,
+                    "email": guest,
+                    "role": role,
+                    "org_name": org_name,
+                    "sender": ops.entry(req, "user"),
+                },
                 "invitations",
                 "Invitation",
             ),
         )
-        text = f"{ops.entry(req, 'user')} invites you to {org_name}. Sign up or log in at {self.app.settings.read('SITE_URL')}/"
+        text = f"{ops.text(await self.app.Accounts.email_of(ops.entry(req, 'user')))} invites you to {ops.text(org_name)}. Sign up or log in:"
         self.soma_later(
             "Mail",
             "send",
@@ -175,8 +234,10 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def my_invitations(self, req: Value) -> list[Invitation]:
-        """on my_invitations(req: Request) — orgs.cell:107"""
-        return ops.typed(await self.soma_query_my_invitations(req).run_async())
+        """on my_invitations(req: Request) — orgs.cell:133"""
+        email_in_parts = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = email_in_parts["email"]
+        return ops.typed(await self.soma_query_my_invitations(email).run_async())
 
     @handler(
         "accept",
@@ -187,10 +248,10 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def accept(self, req: Value, org: int) -> Value:
-        """on accept(req: Request, org: Int) — orgs.cell:111"""
-        if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
-            raise ops.rejected(401, "This account no longer exists.")
-        invitation = await self.invitations.get([org, ops.entry(req, "user")])
+        """on accept(req: Request, org: Int) — orgs.cell:138"""
+        email_in_parts = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = email_in_parts["email"]
+        invitation = await self.invitations.get([org, email])
         if invitation is None:
             raise ops.rejected(404, "The invitation has expired.")
         if await self.is_member(org, ops.entry(req, "user")):
@@ -198,12 +259,12 @@ class Orgs(_OrgsBase):
         await self.members.set(
             [org, ops.entry(req, "user")],
             self.app.codecs.checked(
-                {"org": org, "email": ops.entry(req, "user"), "role": invitation["role"]},
+                {"org": org, "user": ops.entry(req, "user"), "role": invitation["role"]},
                 "members",
                 "Membership",
             ),
         )
-        return await self.invitations.delete([org, ops.entry(req, "user")])
+        return await self.invitations.delete([org, email])
 
     @handler(
         "end_invitation",
@@ -214,31 +275,120 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def end_invitation(self, org: int, email: str) -> Value:
-        """on end_invitation(org: Int, email: String) — orgs.cell:119"""
+        """on end_invitation(org: Int, email: String) — orgs.cell:146"""
         if not await self.invitations.delete([org, std.lowercase(email)]):
             raise ops.rejected(404, "There is no such invitation.")
         return None
 
+    @handler("withdraw_invitations", "org: Int", "sender: String")
+    async def withdraw_invitations(self, org: int, sender: str) -> Value:
+        """on withdraw_invitations(org: Int, sender: String) — orgs.cell:152"""
+        _last: Value = None
+        for i in read_ahead.items(
+            await self.soma_query_withdraw_invitations(org, sender).run_async(),
+            self.soma_keys_1_withdraw_invitations,
+            org,
+            rehearsal=[self.soma_rehearse_1_withdraw_invitations, org],
+        ):
+            if preempt.due:
+                preempt.poll()
+            _last = await self.invitations.delete([org, i["email"]])
+        return _last
+
+    @handler("address_released", "email: String")
+    async def address_released(self, email: str) -> Value:
+        """on address_released(email: String) — orgs.cell:159"""
+        email = self.app.codecs.typed(email, "String", "parameter 'email' of 'address_released'")
+        _last: Value = None
+        for i in read_ahead.items(
+            await self.soma_query_address_released_invitations(email).run_async(),
+            self.soma_keys_1_address_released,
+            email,
+            rehearsal=[self.soma_rehearse_1_address_released, email],
+        ):
+            if preempt.due:
+                preempt.poll()
+            _last = await self.invitations.delete([i["org"], email])
+        return _last
+
+    @handler("account_closing", "user: String")
+    async def account_closing(self, user: str) -> Value:
+        """on account_closing(user: String) — orgs.cell:165"""
+        user = self.app.codecs.typed(user, "String", "parameter 'user' of 'account_closing'")
+        if await self.soma_query_account_closing_orgs(user).run_async():
+            raise ops.rejected(409, "Hand over or delete your organisations first.")
+        return None
+
+    @handler("close_org", "org: Int", "user: String")
+    async def close_org(self, org: int, user: str) -> Value:
+        """on close_org(org: Int, user: String) — orgs.cell:171"""
+        read_ahead.expect(self.soma_keys_close_org, org, user)
+        await self.orgs.set_checked(org, std.with_(await self.owned_org(org, user), "owner", None))
+        _last: Value = None
+        for m in read_ahead.items(
+            await self.soma_query_close_org_members(org).run_async(),
+            self.soma_keys_1_close_org,
+            org,
+            rehearsal=[self.soma_rehearse_1_close_org, org],
+        ):
+            if preempt.due:
+                preempt.poll()
+            _last = await self.members.delete([org, m["user"]])
+        return _last
+
     @handler("visible_org", "id: Int", returns="Org")
     async def visible_org(self, id_: int) -> Org:
-        """on visible_org(id: Int) — orgs.cell:125"""
+        """on visible_org(id: Int) — orgs.cell:176"""
         _subject: Value = await self.orgs.get(id_)
         the_value = _subject
         if the_value is None:
             raise ops.rejected(404, "There is no such organisation.")
         return ops.typed(the_value)
 
+    @handler("owned_org", "org: Int", "user: String", returns="Org")
+    async def owned_org(self, org: int, user: str) -> Org:
+        """on owned_org(org: Int, user: String) — orgs.cell:178"""
+        read_ahead.expect(self.soma_keys_owned_org, org, user)
+        _value: Value
+        _subject: Value = await self.orgs.get(org)
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = ops.entry(the_value, "owner")
+        if ops.ne(_value, user):
+            raise ops.rejected(403, "Only the owner can do this.")
+        return await self.visible_org(org)
+
+    @handler("member_with", "org: Int", "email: String", returns="String")
+    async def member_with(self, org: int, email: str) -> str:
+        """on member_with(org: Int, email: String) — orgs.cell:183"""
+        user: Value = (
+            _value if (_value := await self.app.Accounts.user_with(email)) is not None else ""
+        )
+        if not await self.is_member(org, user):
+            raise ops.rejected(404, "There is no such member.")
+        return ops.typed(user)
+
     orgs = SlotDecl(
-        "orgs", "Map<Int, Org>", (Prop("persistent"),), shared=True, **_PLANS.layout("Orgs.orgs")
+        "orgs",
+        "Map<Int, Org>",
+        (
+            Prop("persistent"),
+            Prop("versioned", 7776000000, "ms"),
+            Prop("references", "owner -> accounts"),
+        ),
+        shared=True,
+        **_PLANS.layout("Orgs.orgs"),
     )
     members = SlotDecl(
         "members",
         "Map<(Int, String), Membership>",
         (
             Prop("persistent"),
-            Prop("versioned"),
+            Prop("versioned", 7776000000, "ms"),
             Prop("references", "org -> orgs"),
-            Prop("references", "email -> accounts", "cascade"),
+            Prop("references", "user -> accounts", "cascade"),
         ),
         shared=True,
         **_PLANS.layout("Orgs.members"),

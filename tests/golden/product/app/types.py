@@ -11,14 +11,22 @@ Role: TypeAlias = Variant
 
 
 class Draft(TypedDict):
-    """cell type Draft — main.cell:9"""
+    """cell type Draft — main.cell:10"""
 
     title: str
     body: str
 
 
+class Edit(TypedDict):
+    """cell type Edit — main.cell:16"""
+
+    title: str
+    body: str
+    seen: PatchOfDraft
+
+
 class Note(TypedDict):
-    """cell type Note — main.cell:14"""
+    """cell type Note — main.cell:18"""
 
     id: int
     org: int
@@ -28,7 +36,7 @@ class Note(TypedDict):
 
 
 class NotePage(TypedDict):
-    """cell type NotePage — main.cell:15"""
+    """cell type NotePage — main.cell:19"""
 
     items: list[Note]
     total: int
@@ -36,74 +44,104 @@ class NotePage(TypedDict):
 
 
 class Org(TypedDict):
-    """cell type Org — orgs.cell:9"""
+    """cell type Org — orgs.cell:11"""
 
     id: int
     name: str
-    owner: str
+    owner: NotRequired[str | None]
 
 
 class Membership(TypedDict):
-    """cell type Membership — orgs.cell:10"""
+    """cell type Membership — orgs.cell:12"""
 
     org: int
-    email: str
+    user: str
     role: Role
 
 
 class Invitation(TypedDict):
-    """cell type Invitation — orgs.cell:11"""
+    """cell type Invitation — orgs.cell:13"""
 
     org: int
     email: str
     role: Role
     org_name: str
+    sender: str
+
+
+class Colleague(TypedDict):
+    """cell type Colleague — orgs.cell:14"""
+
+    org: int
+    user: str
+    role: Role
+    email: str
 
 
 class Team(TypedDict):
-    """cell type Team — orgs.cell:12"""
+    """cell type Team — orgs.cell:15"""
 
     id: int
     name: str
-    owner: str
-    members: list[Membership]
+    owner: NotRequired[str | None]
+    members: list[Colleague]
     invitations: list[Invitation]
 
 
-class Profile(TypedDict):
-    """cell type Profile — accounts.cell:11"""
-
-    email: str
-    joined: str
-
-
 class Account(TypedDict):
-    """cell type Account — accounts.cell:12"""
+    """cell type Account — accounts.cell:13"""
 
     email: str
     joined: str
     password_hash: str
 
 
+class Profile(TypedDict):
+    """cell type Profile — accounts.cell:14"""
+
+    id: str
+    email: str
+    joined: str
+
+
+class EmailChange(TypedDict):
+    """cell type EmailChange — accounts.cell:15"""
+
+    email: str
+    token_hash: str
+
+
 class PatchOfDraft(TypedDict):
-    """cell type PatchOfDraft — main.cell:58"""
+    """cell type PatchOfDraft — main.cell:16"""
 
     title: NotRequired[str]
     body: NotRequired[str]
 
 
+class PatchOfEdit(TypedDict):
+    """cell type PatchOfEdit — main.cell:64"""
+
+    title: NotRequired[str]
+    body: NotRequired[str]
+    seen: NotRequired[PatchOfDraft]
+
+
 # Each type can also be imported from a module of its own name.
 for _name in (
     "draft",
+    "edit",
     "note",
     "note_page",
     "role",
     "org",
     "membership",
     "invitation",
+    "colleague",
     "team",
-    "profile",
     "account",
+    "profile",
+    "email_change",
     "patch_of_draft",
+    "patch_of_edit",
 ):
     sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

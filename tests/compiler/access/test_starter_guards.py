@@ -1,0 +1,45 @@
+"""Without any one of its policies or guards, the product starter fails its own checks."""
+
+import re
+
+import pytest
+
+from somac.cli.source_commands.new import STARTERS
+from tests.support.commands import call_soma
+
+pytestmark = [pytest.mark.slow, pytest.mark.soak]
+
+STARTER = STARTERS / "product"
+REMOVALS = {
+    r'(policy "[^{]+)\{[^}]+\}': r"\1{ true }",
+    r"(?s)\brequire (.+?)\s+else \d+ \"[^\"]+\"": r"let _ = \1",
+    r"(?m)^ +(emit |sign_out\(|revoke_access\(|\w+_(hashes|changes)\.delete\().+": "",
+    r"(?<!on )withdraw_invitations\(.+?\)": "",
+    r"reauthenticate\(req.user, \w+\)": "account_of(req.user)",
+    r"checked_hash\(password\)": "hash_password(password)",
+    r"owned_org\(org, [\w.]+\)": "visible_org(org)",
+    r"tenant\(org\), ": "",
+    r'"/api", user\]': '"/api"]',
+}
+"""Each kind of guard, and what is left without it."""
+
+
+def mutants():
+    for path in (STARTER / "main.cell", *sorted(STARTER.glob("lib/*.cell"))):
+        text = path.read_text()
+        for pattern, replacement in REMOVALS.items():
+            for guard in re.finditer(pattern, text):
+                before = text[: guard.start()]
+                mutant = before + guard.expand(replacement) + text[guard.end() :]
+                line = before.count("\n") + 1
+                yield pytest.param(path.relative_to(STARTER), mutant, id=f"{path.name}:{line}")
+
+
+@pytest.mark.parametrize(("file", "mutant"), list(mutants()))
+def test_a_removed_guard_is_noticed(file, mutant, tmp_path, monkeypatch):
+    call_soma("new", tmp_path, "--template", "product").check()
+    monkeypatch.chdir(tmp_path)
+    file.write_text(mutant)
+    tests = call_soma("test")
+    assert " tests: " in tests.out, tests.err  # it still compiles
+    assert tests.code or call_soma("verify").code

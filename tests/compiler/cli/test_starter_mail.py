@@ -1,0 +1,65 @@
+"""The product starter's mailer.py gives a password only to a server that it has verified."""
+
+import runpy
+import smtplib
+import ssl
+from types import SimpleNamespace
+
+import pytest
+
+from somac.cli.source_commands.new import STARTERS
+from tests.compiler.cli.smtp_server import running_smtp_server
+
+pytestmark = pytest.mark.slow
+
+MAIL = {
+    "sender": "Café <hello@example.com>",
+    "to": "ann@example.com",
+    "subject": "Thé\r\nBcc: eve@example.com",
+    "text": "Grüße",
+    "html": "<p>Grüße</p>",
+}
+
+
+def send(url, **changes):
+    mailer = runpy.run_path(str(STARTERS / "product" / "mailer.py"))
+    mailer["send"](url, MAIL | changes, soma_attempt=SimpleNamespace(key="job"))
+
+
+@pytest.mark.parametrize("mode", ["starttls", "smtps"])
+def test_only_a_verified_server_gets_the_mail(mode, tmp_path, monkeypatch):
+    with running_smtp_server(tmp_path, mode) as server:
+        with pytest.raises(ssl.SSLCertVerificationError):
+            send(server.url)
+        monkeypatch.setenv("SSL_CERT_FILE", str(server.certificate))
+        with pytest.raises(ssl.SSLCertVerificationError, match="mismatch"):
+            send(server.url.replace("127.0.0.1", "localhost"))
+        send(server.url)
+    assert server.logins == [["app@example.com", "p/w"]]
+    [message] = server.messages
+    assert (message["From"], message["Bcc"]) == (MAIL["sender"], None)
+    parts = {part.get_content_type(): part.get_content().strip() for part in message.iter_parts()}
+    assert parts == {"text/plain": MAIL["text"], "text/html": MAIL["html"]}
+
+
+def test_a_password_is_not_sent_without_tls(tmp_path):
+    with (
+        running_smtp_server(tmp_path, "plain") as server,
+        pytest.raises(smtplib.SMTPNotSupportedError),
+    ):
+        send(server.url)
+    assert server.logins == server.messages == []
+
+
+def test_a_retry_keeps_its_id_unless_its_text_differs(tmp_path):
+    with running_smtp_server(tmp_path, "plain") as server:
+        for text in ("a link", "a link", "a new link"):
+            send(f"smtp://127.0.0.1:{server.server_address[1]}", text=text)
+    first, repeated, changed = (message["Message-ID"] for message in server.messages)
+    assert first == repeated != changed
+
+
+@pytest.mark.parametrize("url", ["https://localhost/", "localhost", "smtp://ann:se/cret@localhost"])
+def test_a_wrong_url_is_explained(url):
+    with pytest.raises(ValueError, match="MAIL_URL must be"):
+        send(url)
