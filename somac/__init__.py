@@ -1,5 +1,7 @@
 """somac: the compiler for the cell language Soma (frontend → check/verify → codegen)."""
 
+import sys
+
 from somart.compat import AliasImporter
 from somart.core.base.version import VERSION
 
@@ -8,3 +10,9 @@ from .compat import MOVED_MODULES
 __version__ = VERSION
 
 AliasImporter(__name__, MOVED_MODULES).install()
+
+# Under `python -m pdb -m somac`, this module is the only one that runs before the first prompt.
+if sys.orig_argv[1:3] == ["-m", "pdb"]:
+    from .pdb_breakpoints import allow_cell_files
+
+    allow_cell_files()

@@ -26,7 +26,7 @@ class DebugClient:
         return self
 
     def __exit__(self, *_):
-        self._send("disconnect", {"terminateDebuggee": True})
+        self.request("disconnect", terminateDebuggee=True)
         self._adapter.communicate(timeout=60)
 
     def set_breakpoints(self, path, lines):

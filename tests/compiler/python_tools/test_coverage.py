@@ -170,7 +170,8 @@ def test_the_settings_and_commands_of_coverage_apply(project):
 
 
 def test_coverage_run_measures_a_command(project):
-    (project / ".coveragerc").write_text("[run]\nplugins = somac.coverage_plugin\nsource = .\n")
+    settings = "[run]\nplugins = somac.coverage_plugin\ncore = ctrace\nsource = .\n"
+    (project / ".coveragerc").write_text(settings)
     run_python("-m", "coverage", "run", "-m", "somac", "test", cwd=project).check()
     run_python("-m", "coverage", "json", cwd=project).check()
     assert missing_lines(project)["main.cell"] == MISSED["main.cell"]
