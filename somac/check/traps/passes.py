@@ -19,6 +19,7 @@ from .statements import check_statements
 from .strings import check_strings
 from .synonyms import check_synonyms
 from .syntax import check_syntax
+from .untrusted_urls import check_untrusted_urls
 from .unvalidated_input import check_stored_input
 from .variables import check_variables
 
@@ -38,6 +39,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_responses(context)
     yield from check_searched_messages(context)
     yield from check_redirects(context)
+    yield from check_untrusted_urls(context)
     yield from check_changes(context)
     if context.warns and context.program.has.trap_errors:
         yield from check_misread_values(context)

@@ -46,6 +46,7 @@ NEED_AN_EDITION |= dict.fromkeys(("A502", "A503", "A504", "A505", "A506", "A507"
 NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E126", "W127", "W135"), "2028")
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py
+NEED_AN_EDITION["A520"] = "2028"
 NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}

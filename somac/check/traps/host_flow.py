@@ -1,0 +1,124 @@
+"""Where the host in a URL comes from, within one call."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, supplied_names
+from ...frontend.catalogue.builtins import SETTING
+from ...resolve.access.rights import client_handlers
+from ...resolve.code.bodies import Body
+from ..context import CheckContext
+
+_FIXES_HOST = re.compile(r"/[^/\\]|[^/]*[?#]|[^/]*[^/:]/|(?:[a-z]+:)?//[^/]+[/?#]", re.IGNORECASE)
+"""Matches a beginning after which nothing can change the host."""
+_TEXT_TYPES = ("String", "Any", "Map", "List", "Request")
+_KEEP_HOST = frozenset(
+    {"trim", "lowercase", "to_string", "url_decode", "concat", "replace", "slice", "nth", "get"}
+    | {"pad_start", "pad_end"}
+)
+"""The builtins whose result may begin like their first argument."""
+
+
+class HostFlow:
+    """Follows the beginning of one address backwards, to the parameters that clients fill."""
+
+    def __init__(self, context: CheckContext) -> None:
+        self._context = context
+        self._resolution = context.resolution
+        self._seen: set[int] = set()
+
+    def reaches(self, body: Body, node: n.Node) -> bool:
+        """Return whether a request may decide the host in the value of `node`."""
+        if id(node) in self._seen:
+            return False
+        self._seen.add(id(node))
+        if isinstance(node, n.Name) and self.is_client_input(body, node.name):
+            return True
+        return any(self.reaches(*source) for source in self._sources(body, node))
+
+    def is_client_input(self, body: Body, name: str) -> bool:
+        program = self._context.program
+        params = body.handler.params if body.handler else ()
+        types = [param.type.name for param in params if param.name == name]
+        is_text = any(kind in _TEXT_TYPES or kind in program.records for kind in types)
+        return is_text and any(body.root is other.root for other in client_handlers(program))
+
+    def _sources(self, body: Body, node: n.Node) -> Iterator[tuple[Body, n.Node]]:
+        if isinstance(node, n.Name):
+            yield from self.assigned(body, node.name)
+        else:
+            yield from ((body, part) for part in self.leading_parts(body, node))
+
+    def assigned(self, body: Body, name: str) -> Iterator[tuple[Body, n.Node]]:
+        """Yield the values of a variable, which for a parameter are its callers' arguments."""
+        for node in self._resolution.nodes(body):
+            if isinstance(node, n.Let | n.Assign) and node.name == name:
+                yield body, node.value
+            yield from ((body, source) for bound, source in supplied_names(node) if bound == name)
+        if name not in body.params:
+            return
+        position = body.params.index(name)
+        for caller in self._context.effects.graph.reaching([body]):
+            for node in self._resolution.nodes(caller):
+                callee = self._resolution.callee(caller, node) if type(node) is n.Call else None
+                if isinstance(node, n.Call) and callee and callee.root is body.root:
+                    yield from ((caller, arg) for arg in node.args[position : position + 1])
+
+    def leading_parts(self, body: Body, node: n.Node) -> list[n.Node]:
+        """Return the operands with which a value may begin. Stored values have none."""
+        requests = self._context.program.requests(body.handler) if body.handler else ()
+        match node:
+            case n.Str() | n.Binary(op="+"):
+                return self._leading_holes(body, node)
+            case n.Field(name="user" | "ip" | "url", target=n.Name(name)) if name in requests:
+                return []
+            case n.Field() | n.Method():
+                return [node.target]
+            case n.Call():
+                callee = self._resolution.callee(body, node)
+                if callee is None:
+                    return list(node.args[:1]) if node.name in _KEEP_HOST else []
+                tests = (n.If, n.Match, n.Require, n.Method)
+                is_checked = any(isinstance(x, tests) for x in self._resolution.nodes(callee))
+                return [] if is_checked else list(node.args)
+            case n.If() | n.Match():
+                return list(children(node))[1:]
+            case n.Block():
+                return list(node.statements[-1:])
+        return list(children(node))
+
+    def _leading_holes(self, body: Body, text: n.Node) -> list[n.Node]:
+        holes: list[n.Node] = []
+        prefix = ""
+        for part in self._pieces(body, text):
+            if _FIXES_HOST.match(prefix):
+                break
+            if isinstance(part, str):
+                prefix += part
+            else:
+                holes.append(part)
+                prefix += "x"
+        return holes
+
+    def _pieces(self, body: Body, text: n.Node) -> Iterator[str | n.Node]:
+        """Yield the literal text and the values that make up a string, in order."""
+        settings = self._context.program.settings
+        match text:
+            case n.Str():
+                for part in self._resolution.scopes(body).parts(text):
+                    if isinstance(part, str):
+                        yield part
+                    elif part.expr is not None:
+                        yield from self._pieces(body, part.expr)
+            case n.Binary("+", left, right):
+                yield from self._pieces(body, left)
+                yield from self._pieces(body, right)
+            case n.Call(SETTING.name, (n.Str(name), *_)):
+                # Its default shows whether a setting ends in a host or in a path.
+                default = settings[name].field.default if name in settings else None
+                yield default.value if isinstance(default, n.Str) and default.value else text
+            case _:
+                yield text
