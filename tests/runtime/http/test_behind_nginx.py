@@ -96,6 +96,7 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
             try:
                 connection.request(method, path, headers=headers)
                 answer = connection.getresponse()
+                assert answer.headers["Strict-Transport-Security"] == "max-age=31536000"
                 return answer.status, answer.read()
             finally:
                 connection.close()
@@ -188,3 +189,24 @@ def test_a_bare_proxy_does_not_publish_the_dashboard_in_edition_2028(tmp_path: P
             page.goto(running.line("dashboard:").split()[-1])
         assert updates.value.status == 200
         run_soma("top", f"localhost:{running.port}").check()
+
+
+@pytest.mark.skipif(CHROMIUM is None, reason="needs the command `chromium`")
+def test_the_events_recipe_reconnects_after_a_502(tmp_path: Path) -> None:
+    recipe = (ROOT / "docs" / "recipes" / "events.md").read_text("utf-8")
+    program, script = re.findall(r"^```(?:soma shop.cell|js)\n(.*?)^```$", recipe, re.M | re.S)
+    (tmp_path / "shop.cell").write_text(program)
+    own = "var seen = [], showOrder = id => seen.push(id), loadOrders = () => seen.push('all');"
+    with (
+        node(tmp_path / "data", program=[*SOMA, "serve", str(tmp_path / "shop.cell")]) as running,
+        nginx_before(running, tmp_path) as port,
+        opened_browser() as browser,
+    ):
+        page = browser.new_page()
+        page.goto(f"http://127.0.0.1:{port}/openapi.json")
+        page.route("**/changes", lambda route: route.fulfill(status=502), times=2)
+        page.add_script_tag(content=f"Math.random = () => 0; {own} {script}")
+        page.wait_for_function("seen.length")
+        assert page.evaluate(CALL, "/orders/a3") == 200
+        page.wait_for_function("seen.length > 1")
+        assert page.evaluate("seen") == ["all", "a3"]
