@@ -81,10 +81,10 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
     """Print an error and return True if the package would lack its front end."""
     if unit.manifest.serve.frontend is None:
         return False
-    from somart.core.http.routes.frontend import INDEX, missing_index
+    from somart.core.http.routes.frontend import is_built, missing_index
 
     root = unit.path.parent / unit.manifest.serve.frontend
-    if os.path.isfile(root / INDEX):
+    if is_built(root):
         return False
     print_error(missing_index(root))
     return True

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import string
 from collections.abc import Mapping
+from functools import partial
+from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
 
 from ...model.program_spec import HandlerInfo
 from ...validation.handler_signature import CATCH_ALL
@@ -17,19 +20,19 @@ from .navigation import is_navigation
 from .response_builder import plain
 from .route_table import RouteTable
 from .routing import path_of
-from .static_files import ServedFile, StaticFolder
-
-if TYPE_CHECKING:
-    from ..messages.asgi_types import Application
+from .static_files import ServedFile, StaticFolder, file_sender
 
 Handlers = Mapping[tuple[str, str], HandlerInfo]
 
 INDEX = "index.html"
+_SHELL = "200.html"
+"""The page that renders any path in the browser, where `index.html` is only the home page."""
+_NOT_FOUND = "404.html"
+_HASHED_FOLDERS = ("_next/static/", "_app/immutable/")
+"""Next.js and SvelteKit give each file in these a new path when its content changes."""
 _IMMUTABLE = "public, max-age=31536000, immutable"
 _COMPRESSIBLE = re.compile(r"^text/|javascript|json|xml|wasm|font/[ot]tf")
 _GZIP = re.compile(rb"\bgzip\b(?! *; *q=0(?:\.0*)? *(?:,|$))")
-_GZIP_LEVEL = 4
-"""Each response is compressed anew, and higher levels save few bytes for their time."""
 _HEX_HASH = re.compile(r"(?:^|[./-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{8,64}\.[\w.]+$")
 _BASE64_HASH = re.compile(r"[.-]([\w-]{8})\.(\w+)(?:\.map)?$", re.ASCII)
 _WORDS = re.compile(r"(?:[A-Z][a-z]{3}|[^A-Z])+")
@@ -47,7 +50,7 @@ class Frontend:
 
     def warning(self) -> str | None:
         """Return why browsers cannot load the front end now, or None if they can."""
-        if self._files.find(INDEX) is None:
+        if not is_built(self._root):
             return missing_index(self._root)
         if any(name == CATCH_ALL for _, name in self._handlers):
             return "[serve] frontend is hidden by `on request`: declare routes instead"
@@ -61,14 +64,48 @@ class Frontend:
         if request.method not in ("GET", "HEAD") or request.path.startswith("/__soma"):
             return None
         name = decode_percent(path_of(request)).lstrip("/")
-        for candidate in (name, f"{name}/{INDEX}".lstrip("/")):
+        for candidate in (name, f"{name}/{INDEX}".lstrip("/"), f"{name}.html"):
             if file := self._files.find(candidate):
-                return Response(application=_sender(file, request, has_hashed_name(candidate)))
+                return _file_reply(file, request, has_hashed_name(candidate))
+        if name.endswith("/") and self._files.find(f"{name[:-1]}.html"):
+            return _without_final_slash(name, request)
         if name and not (is_navigation(request) and self._may_be_page(name)):
             return None
-        if (index := self._files.find(INDEX)) is None:
-            return plain(404, f"the front end is not built: [serve] frontend has no {INDEX}")
-        return Response(application=_sender(index, request, vary="Accept, Accept-Encoding"))
+        return self._fallback(name, request)
+
+    def _fallback(self, name: str, request: Request) -> Response:
+        """Return the page for a path without a file of its own."""
+        reply = partial(_file_reply, request=request, vary="Accept, Accept-Encoding")
+        if page := self._dynamic_page("", name.strip("/").split("/")) or self._files.find(_SHELL):
+            return reply(page)
+        if (page := self._files.find(_NOT_FOUND)) and self._has_file_per_page():
+            return reply(page, status=404)
+        if page := self._files.find(INDEX):
+            return reply(page)
+        return plain(404, f"the front end is not built: [serve] frontend has no {INDEX}")
+
+    def _dynamic_page(self, folder: str, segments: list[str]) -> ServedFile | None:
+        """Return a page that Next.js has exported for many paths, such as `posts/[id].html`."""
+        if not segments:
+            return self._files.find(f"{folder[:-1]}.html") or self._files.find(folder + INDEX)
+        try:
+            stems = {name.removesuffix(".html") for name in os.listdir(self._root / folder)}
+        except OSError:
+            return None
+        matching = [stem for stem in stems if stem == segments[0] or stem.startswith("[")]
+        # A literal segment takes precedence over `[id]`, and that over `[...rest]`.
+        for stem in sorted(matching, key=lambda stem: (stem != segments[0], "..." in stem, stem)):
+            rest = [] if "[..." in stem else segments[1:]
+            if page := self._dynamic_page(f"{folder}{stem}/", rest):
+                return page
+        return None
+
+    def _has_file_per_page(self) -> bool:
+        """Return whether this is an exported site. A single-page app may have a 404.html too."""
+        if any((self._root / folder).is_dir() for folder in _HASHED_FOLDERS):
+            return True
+        pages = chain(self._root.glob("*.html"), self._root.glob(f"*/{INDEX}"))
+        return any(page not in (self._root / INDEX, self._root / _NOT_FOUND) for page in pages)
 
     def _may_be_page(self, name: str) -> bool:
         segments = name.split("/")
@@ -76,6 +113,11 @@ class Frontend:
             return False
         # A dot alone does not make an asset: `/users/ann@example.com` is a page.
         return "." not in name or content_type_of(name) == UNKNOWN_TYPE
+
+
+def is_built(root: Path) -> bool:
+    """Return whether a front end has a page for `/`."""
+    return any(map(StaticFolder(root).find, (INDEX, _SHELL)))
 
 
 def missing_index(root: Path) -> str:
@@ -102,6 +144,8 @@ def has_hashed_name(name: str) -> bool:
 
     A wrong yes leaves browsers with an outdated file, whereas a wrong no costs one request.
     """
+    if name.startswith(_HASHED_FOLDERS):
+        return True
     if name.endswith((".html", ".pdf")):  # people name documents with dates and codes
         return False
     if _HEX_HASH.search(name):  # webpack: main.3f2a9c1b.js
@@ -115,42 +159,27 @@ def has_hashed_name(name: str) -> bool:
     return name.startswith("assets/") or (has_digit and match[2] in ("js", "css"))
 
 
-def _sender(
-    file: ServedFile, request: Request, is_immutable: bool = False, vary: str = "Accept-Encoding"
-) -> Application:
-    """Return an ASGI application that sends a file, compressed if the client accepts that."""
-    from starlette.datastructures import Headers  # lazy: many programs serve no files
-    from starlette.middleware.gzip import GZipMiddleware
-    from starlette.responses import FileResponse
-    from starlette.staticfiles import NotModifiedResponse, StaticFiles
-
-    media = content_type_of(file.path)
+def _file_reply(
+    file: ServedFile,
+    request: Request,
+    is_immutable: bool = False,
+    vary: str = "Accept-Encoding",
+    status: int = 200,
+) -> Response:
+    """Return the response that sends a file, compressed if the client accepts that."""
     accepts_gzip = _GZIP.search(request.headers.get(b"accept-encoding", b""))
     is_whole = request.method == "GET" and b"range" not in request.headers
-    compresses = bool(accepts_gzip and is_whole and _COMPRESSIBLE.search(media))
-    headers = {
-        "content-type": media,
-        "x-content-type-options": "nosniff",
-        "cache-control": _IMMUTABLE if is_immutable else "no-cache",
-        "etag": _etag(file.status, compresses),
-        "vary": vary,
-    }
-    response = FileResponse(file.path, headers=headers, stat_result=file.status)
-
-    async def application(scope: Any, receive: Any, send: Any) -> None:
-        if StaticFiles(check_dir=False).is_not_modified(response.headers, Headers(scope=scope)):
-            await NotModifiedResponse(response.headers)(scope, receive, send)
-        elif compresses:
-            # With the extension `pathsend`, a host would send the file itself, uncompressed.
-            compressing = GZipMiddleware(response, compresslevel=_GZIP_LEVEL)
-            await compressing({**scope, "extensions": {}}, receive, send)
-        else:
-            await response(scope, receive, send)
-
-    return application
+    compresses = bool(
+        accepts_gzip and is_whole and _COMPRESSIBLE.search(content_type_of(file.path))
+    )
+    headers = {"cache-control": _IMMUTABLE if is_immutable else "no-cache", "vary": vary}
+    return Response(status, application=file_sender(file, headers, compresses, status))
 
 
-def _etag(status: os.stat_result, is_compressed: bool) -> str:
-    # Two builds of index.html have one size, and in a reproducible image also one mtime.
-    version = f"{status.st_size:x}-{status.st_mtime_ns:x}-{status.st_ctime_ns:x}"
-    return f'"{version}-gzip"' if is_compressed else f'"{version}"'
+def _without_final_slash(name: str, request: Request) -> Response:
+    """Redirect `/about/` to `/about`, from where the relative links of `about.html` start."""
+    # The address is relative, so it also holds under a proxy's prefix.
+    address = "../" + quote(name.split("/")[-2])
+    if request.query:
+        address += "?" + quote(request.query, safe=string.punctuation)
+    return Response(307, headers=(("Location", address),))

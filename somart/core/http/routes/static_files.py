@@ -5,9 +5,11 @@ Starlette handles conditional and range requests (RFC 9110 §13 and §14) and st
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 import stat
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -18,6 +20,10 @@ from .response_builder import plain
 if TYPE_CHECKING:
     from ..messages.asgi_types import Application
 
+_GZIP_LEVEL = 4
+"""Each response is compressed anew, and higher levels save few bytes for their time."""
+_REMEMBERED_DIGESTS = 10_000
+"""More files than a large site has, in a few megabytes."""
 _PRIVATE = re.compile(r"\.(git|hg|svn|npmrc|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
 
 
@@ -32,6 +38,20 @@ class ServedFile(NamedTuple):
     path: str
     status: os.stat_result
 
+    async def digest(self) -> str:
+        """Return a hash of the content for an ETag, on which all nodes agree."""
+        from anyio import to_thread  # lazy: many programs serve no files
+
+        # Two builds of index.html have one size, and in a reproducible image also one mtime.
+        version = self.status.st_size, self.status.st_mtime_ns, self.status.st_ctime_ns
+        return await to_thread.run_sync(_digest, self.path, version)
+
+
+@lru_cache(_REMEMBERED_DIGESTS)
+def _digest(path: str, _version: tuple[int, ...]) -> str:
+    with open(path, "rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()[:32]
+
 
 class StaticFolder:
     """The static files under `root`. If `root` is None, there are none."""
@@ -42,7 +62,7 @@ class StaticFolder:
     def respond(self, name: str, request: Request) -> Response:
         """Return the file's response, 403 if `name` escapes the folder, or 404 if it is missing."""
         if file := self.find(name):
-            return Response(application=_file(file.path, file.status))
+            return Response(application=file_sender(file, {"cache-control": "no-cache"}))
         if self._root is not None and confine(self._root, name) is None:
             return plain(403, "forbidden")
         return plain(404, "not found")
@@ -61,19 +81,33 @@ class StaticFolder:
         return ServedFile(path, status)
 
 
-def _file(path: str, found: os.stat_result) -> Application:
+def file_sender(
+    file: ServedFile, headers: dict[str, str], compresses: bool = False, status: int = 200
+) -> Application:
     """Return an ASGI application that sends the file, honoring conditional and range requests."""
-    from starlette.staticfiles import StaticFiles  # lazy: many programs serve no files
-
-    files = StaticFiles(check_dir=False)
+    from starlette.datastructures import Headers  # lazy: many programs serve no files
+    from starlette.middleware.gzip import GZipMiddleware
+    from starlette.responses import FileResponse
+    from starlette.staticfiles import NotModifiedResponse, StaticFiles
 
     async def application(scope: Any, receive: Any, send: Any) -> None:
-        response = files.file_response(path, found, scope)
-        if response.status_code != 304:
-            response.headers["content-type"] = content_type_of(path)
-            response.headers["x-content-type-options"] = "nosniff"
-        response.headers["cache-control"] = "no-cache"
-        await response(scope, receive, send)
+        digest = await file.digest()
+        own_headers = {
+            "content-type": content_type_of(file.path),
+            "x-content-type-options": "nosniff",
+            "etag": f'"{digest}-gzip"' if compresses else f'"{digest}"',
+        }
+        response = FileResponse(file.path, status, own_headers | headers, stat_result=file.status)
+        conditions = Headers(scope=scope)
+        is_cached = StaticFiles(check_dir=False).is_not_modified(response.headers, conditions)
+        if is_cached and status == 200:
+            await NotModifiedResponse(response.headers)(scope, receive, send)
+        elif compresses:
+            # With the extension `pathsend`, a host would send the file itself, uncompressed.
+            compressing = GZipMiddleware(response, compresslevel=_GZIP_LEVEL)
+            await compressing({**scope, "extensions": {}}, receive, send)
+        else:
+            await response(scope, receive, send)
 
     return application
 
