@@ -17,7 +17,7 @@ from ..values import Value
 from ..values.file_references import content_of, size_of
 from ..values.markup import plain
 from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
-from .mismatch import Problem, TypeMismatch, preview_value
+from .mismatch import Problem, Reason, TypeMismatch, preview_value
 from .work_budget import spend
 
 _BOUNDS = {
@@ -94,8 +94,7 @@ class ConstrainedType(Type):
             tested = plain(value := self.inner.convert(value, direction))
         for holds in self.tests:
             if not holds(tested) and not self._is_waived(direction):
-                got = preview_value(tested)
-                raise TypeMismatch(*(Problem(wanted, got) for wanted in self.unmet(tested)))
+                raise TypeMismatch(*self.unmet(tested))
         return value
 
     def _is_waived(self, direction: Direction) -> bool:
@@ -107,9 +106,21 @@ class ConstrainedType(Type):
     def read_all(self, words: Sequence[Value]) -> Value:
         return self.convert(self.inner.read_all(words), WITHIN)
 
-    def unmet(self, value: Value) -> list[str]:
+    def unmet(self, value: Value) -> list[Problem]:
         """Describe the constraints that a value of the inner type violates."""
-        return [rule.wanted for rule in self._rules if not rule.holds(value)]
+        return [
+            Problem(rule.wanted, preview_value(value), (), _reason(*constraint))
+            for rule, constraint in zip(self._rules, self.constraints, strict=True)
+            if not rule.holds(value)
+        ]
+
+
+def _reason(name: str, argument: str) -> Reason:
+    if name == "email":
+        return Reason(name, {})
+    if name == "max_size":
+        return Reason(name, {"limit": size_limit(argument)})
+    return Reason(name, {"pattern" if name == "pattern" else "limit": json.loads(argument)})
 
 
 def _rule(type_name: str, name: str, argument: str) -> _Rule:

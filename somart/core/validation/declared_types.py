@@ -28,7 +28,10 @@ from .mismatch import (
     LONGEST_NAME,
     MAX_PROBLEMS,
     NOTHING,
+    REQUIRED,
+    UNKNOWN_FIELD,
     Problem,
+    Reason,
     TypeMismatch,
     mismatch,
     preview_value,
@@ -88,6 +91,10 @@ class Type:
         """This type without its `?` and its constraints."""
         return self
 
+    def _mismatch(self, value: Value, wanted: str = "") -> TypeMismatch:
+        """Return the error for a value of another type. `wanted` may say more than the name."""
+        return mismatch(wanted or self.name, value, Reason("type", {"type": self.name}))
+
     def schema(self) -> Schema:
         """Return the JSON Schema of this type. Records and sum types appear as references."""
         return {}
@@ -143,7 +150,7 @@ class StringType(Type):
         if type(value) in (int, float) and direction in INPUT and not self.strict:
             spend(10 if type(value) is float else 1 + value.bit_length() // 16)
             return text(value)  # lossless, and many clients send ids as numbers
-        raise mismatch(self.name, value)
+        raise self._mismatch(value)
 
 
 class FormattedType(Type):
@@ -159,7 +166,9 @@ class FormattedType(Type):
         found = _canonical(self.name, value) if is_short else None
         if found is None or (direction == STORED and found != value):
             example = FORMATS[self.name].example
-            raise mismatch(f"{self.name} (such as {example})" if example else self.name, value)
+            raise self._mismatch(
+                value, f"{self.name} (such as {example})" if example else self.name
+            )
         return found
 
 
@@ -188,11 +197,11 @@ class IntType(Type):
             return int(value)
         if direction in INPUT and type(value) is str and not self.strict:
             return self.read(value)
-        raise mismatch(self.name, value)
+        raise self._mismatch(value)
 
     def read(self, word: str) -> Value:
         if (digits := _INTEGER.fullmatch(word)) is None:
-            raise mismatch(self.name, word)
+            raise self._mismatch(word)
         spend(1 + len(word) // 16)
         return int(digits[1])
 
@@ -207,7 +216,7 @@ class FloatType(Type):
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is float:
             if direction == OUT and not math.isfinite(value):  # JSON would have null for it
-                raise mismatch("a finite Float", value)
+                raise self._mismatch(value, "a finite Float")
             return value
         if type(value) is int and direction not in INPUT:
             return int_to_float(value) if self.strict else value
@@ -215,12 +224,12 @@ class FloatType(Type):
             return float(value)
         if direction in INPUT and type(value) is str and not self.strict:
             return self.read(value)
-        raise mismatch(self.name, value)
+        raise self._mismatch(value)
 
     def read(self, word: str) -> Value:
         if _NUMBER.fullmatch(word) and math.isfinite(number := float(word)):
             return number
-        raise mismatch(self.name, word)
+        raise self._mismatch(word)
 
 
 class DecimalType(Type):
@@ -242,13 +251,13 @@ class DecimalType(Type):
             digits = written_digits(value) or self._digits_of(value)
         spend(4 + len(digits) // 16)
         if (number := parse_decimal(digits)) is None:
-            raise mismatch(self.name, value)
+            raise self._mismatch(value)
         return number
 
     def _digits_of(self, value: float) -> str:
         """Return the digits of a Float whose source is unknown, unless it may have lost some."""
         if float(f"{value:.{sys.float_info.dig}g}") != value:
-            raise mismatch(f"{self.name} (as a string)", value)
+            raise self._mismatch(value, f"{self.name} (as a string)")
         return repr(value)
 
 
@@ -262,7 +271,7 @@ class BoolType(Type):
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is bool:
             return value
-        raise mismatch(self.name, value)
+        raise self._mismatch(value)
 
     def read(self, word: str) -> Value:
         """Parse a Bool, including the `on` that forms send for a checked box."""
@@ -283,11 +292,11 @@ class BytesType(Type):
         if type(value) is bytes or reference_of(value):  # as after a spread of a streamed File
             return loaded(value)
         if direction not in INPUT:
-            raise mismatch(self.name, value)
+            raise self._mismatch(value)
         content = value if self.strict else _file_content(value)
         found = bytes_of(content) if type(content) is str else content
         if type(found) is not bytes:
-            raise mismatch(f"{self.name} (in base64)", value)
+            raise self._mismatch(value, f"{self.name} (in base64)")
         return found
 
     def read_all(self, words: Sequence[Value]) -> Value:
@@ -326,7 +335,7 @@ class ListType(Type):
 
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not list:
-            raise mismatch(self.name, value)
+            raise self._mismatch(value)
         if not value or _all_exact(self.item, value, direction):
             return value
         if (
@@ -377,7 +386,7 @@ class MapType(Type):
 
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not dict:
-            raise mismatch(self.name, value)
+            raise self._mismatch(value)
         if self.key is None and _all_exact(self.item, value.values(), direction):
             return value
         found = dict(convert_each(zip(value, value.items(), strict=True), self._entry, direction))
@@ -461,7 +470,7 @@ class RecordType(Type):
 
     def convert(self, value: Value, direction: Direction) -> Value:
         if type(value) is not dict:
-            raise mismatch(self.name, value)
+            raise self._mismatch(value)
         if direction in INPUT:
             return (self._translated if self._translates else self._converted)(value, direction)
         if self.has_form(value):
@@ -486,8 +495,8 @@ class RecordType(Type):
         try:
             fields = self._converted(fields, direction)
         except TypeMismatch as error:
-            for wanted, got, (field, *path) in error.problems:
-                problems.append(Problem(wanted, got, (self.wire_name(str(field)), *path)))
+            for wanted, got, (field, *path), reason in error.problems:
+                problems.append(Problem(wanted, got, (self.wire_name(str(field)), *path), reason))
         if problems:
             raise TypeMismatch(*problems)
         return fields
@@ -497,7 +506,9 @@ class RecordType(Type):
         is_input = direction in INPUT
         names = ", ".join(self.by_wire_name if is_input else self.fields)
         location = (key[:LONGEST_NAME],) if is_input else ()
-        return Problem(f"a field of {self.name} ({names})", preview_value(key), location)
+        return Problem(
+            f"a field of {self.name} ({names})", preview_value(key), location, UNKNOWN_FIELD
+        )
 
     def _converted(self, value: dict[str, Value], direction: Direction) -> dict[str, Value]:
         fields, rebuilds = self.fields, direction in (WIRE, IN, OUT)
@@ -508,7 +519,7 @@ class RecordType(Type):
         for key, exact, convert in self._steps[direction == OUT]:
             if key not in value:
                 if self.needs(key):
-                    problems.append(Problem(fields[key].name, NOTHING, (key,)))
+                    problems.append(Problem(fields[key].name, NOTHING, (key,), REQUIRED))
                 elif key in self.defaults or ((rebuilds or self.strict) and not self.partial):
                     found[key] = self.defaults.get(key)
             elif type(item := value[key]) is exact or (item is None and fields[key].optional):

@@ -45,11 +45,15 @@ from .forms import (
     unsent_control,
 )
 from .mismatch import (
+    INVALID,
     LONGEST_NAME,
     NOTHING,
+    REQUIRED,
+    UNKNOWN_FIELD,
     FieldPath,
     InvalidInput,
     Problem,
+    Reason,
     TypeMismatch,
     mismatch,
     preview_value,
@@ -110,11 +114,14 @@ class FieldError(NamedTuple):
     got: str
     wanted: str
     path: FieldPath
+    reason: Reason = INVALID
 
-    def as_value(self, with_path: bool) -> dict[str, Value]:
+    def as_value(self, with_details: bool) -> dict[str, Value]:
         """Return the entry of `fields` for clients and the error handler."""
         entry: dict[str, Value] = {"field": self.field, "got": self.got, "wanted": self.wanted}
-        return entry | {"path": list(self.path)} if with_path else entry
+        if with_details:
+            entry |= {"path": list(self.path), **self.reason.as_value()}
+        return entry
 
 
 class ValidationError(InvalidInput):
@@ -486,7 +493,9 @@ class _ArgumentBinder:
         for name in islice(names, MAX_UNKNOWN_FIELDS if self._contract.strict else 0):
             name = name[:LONGEST_NAME]
             meant = get_close_matches(name, params, 1) or [f"one of {', '.join(params)}"]
-            self._problems.append(FieldError(name, "an unknown field", meant[0], (name,)))
+            self._problems.append(
+                FieldError(name, "an unknown field", meant[0], (name,), UNKNOWN_FIELD)
+            )
 
     def _check_missing(self, named: bool, missing_body: str | None = None) -> None:
         """Fill in defaults, then raise ValidationError if there are any problems.
@@ -506,7 +515,7 @@ class _ArgumentBinder:
             else:
                 is_complete = False
                 path = () if name == missing_body else (name,)
-                self._problems.append(FieldError(name, NOTHING, kind.name, path))
+                self._problems.append(FieldError(name, NOTHING, kind.name, path, REQUIRED))
         if self._surplus or not (is_complete or named):
             wrong = wrong_arity(contract.name, len(contract.params), got, contract.least)
             raise ValidationError(str(wrong), self._problems)
@@ -561,12 +570,12 @@ def _segment(kind: Type, word: str) -> Value:
 def field_errors(problems: Iterable[Problem], is_body: bool = False) -> list[FieldError]:
     """Return problems as a response lists them. `is_body`: their parameter is the whole body."""
     return [
-        FieldError(".".join(map(str, path)), got, wanted, path[1:] if is_body else path)
-        for wanted, got, path in problems
+        FieldError(".".join(map(str, path)), got, wanted, path[1:] if is_body else path, reason)
+        for wanted, got, path, reason in problems
     ]
 
 
 def invalid_fields(problems: Sequence[FieldError]) -> ValidationError:
     """Return the error that lists invalid fields."""
-    texts = (f"{field}: expected {wanted}, got {got}" for field, got, wanted, _ in problems)
+    texts = (f"{field}: expected {wanted}, got {got}" for field, got, wanted, *_ in problems)
     return ValidationError("; ".join(texts), problems)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -19,12 +20,28 @@ LONGEST_NAME = 100
 _SHOWN_CHARS = 40
 
 
+class Reason(NamedTuple):
+    """Why a value is invalid, in a form from which a client can word its own message."""
+
+    code: str
+    params: Mapping[str, Value]
+
+    def as_value(self) -> dict[str, Value]:
+        return {"code": self.code, "params": dict(self.params)}
+
+
+INVALID = Reason("invalid", {})
+REQUIRED = Reason("required", {})
+UNKNOWN_FIELD = Reason("unknown_field", {})
+
+
 class Problem(NamedTuple):
     """One part of a value that is not what its type demands."""
 
     wanted: str
     got: str
     location: FieldPath = ()
+    reason: Reason = INVALID
 
     @property
     def prefix(self) -> str:
@@ -52,12 +69,12 @@ class TypeMismatch(InvalidInput, ValueError):
     def inside(self, key: str | int) -> list[Problem]:
         """Return the problems with `key` prepended to their paths."""
         key = key[:LONGEST_NAME] if isinstance(key, str) else key
-        return [Problem(wanted, got, (key, *path)) for wanted, got, path in self.problems]
+        return [problem._replace(location=(key, *problem.location)) for problem in self.problems]
 
 
-def mismatch(wanted: str, value: Value) -> TypeMismatch:
+def mismatch(wanted: str, value: Value, reason: Reason = INVALID) -> TypeMismatch:
     """Return the error for a value that is not what `wanted` describes."""
-    return TypeMismatch(Problem(wanted, preview_value(value)))
+    return TypeMismatch(Problem(wanted, preview_value(value), (), reason))
 
 
 def preview_value(value: Value) -> str:

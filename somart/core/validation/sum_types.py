@@ -20,7 +20,7 @@ from .declared_types import (
     is_string,
     json_in,
 )
-from .mismatch import TypeMismatch, mismatch
+from .mismatch import Reason, TypeMismatch, mismatch
 from .work_budget import spend
 
 _PRINTED = re.compile(r"(\w++)(?:\((.*)\)| \{ (.*) \})", re.DOTALL)
@@ -67,6 +67,7 @@ class SumType(Type):
         ]
         more = ", …" if len(forms) > _LISTED else ""
         self._wanted = f"{name} ({', '.join(forms[:_LISTED])}{more})"
+        self._choice = Reason("choice", {"choices": self._names_schema(self.variants)["enum"]})
 
     def schema(self) -> Schema:
         return {"$ref": f"#/components/schemas/{self.name}"}
@@ -127,7 +128,7 @@ class SumType(Type):
                 return found
             if self._printed and direction != STORED and (found := self._from_printed(value)):
                 return found
-        raise mismatch(self._wanted, value)
+        raise mismatch(self._wanted, value, self._choice)
 
     def _decoded(self, value: Value, direction: Direction) -> Value:
         if type(value) is dict and len(value) == 1:
@@ -143,7 +144,7 @@ class SumType(Type):
                 return Variant(self.name, name)
             if self._printed and (printed := self._from_printed(name)):
                 return printed
-        raise mismatch(self._wanted, value)
+        raise mismatch(self._wanted, value, self._choice)
 
     def read(self, word: str) -> Value:
         if (
@@ -162,7 +163,7 @@ class SumType(Type):
         """A Map's key is the name of a variant, which only a declared result type can translate."""
         found = self._by_string.get(key)
         if found is None:
-            raise mismatch(self._wanted, key)
+            raise mismatch(self._wanted, key, self._choice)
         return self._wire_name_of(found) if direction == OUT else found.name
 
     def _from_json(self, content: Value, variant: StoredRecord, direction: Direction) -> Variant:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ..model.stored_types import StoredRecord
 from ..values import Value
 from .declared_types import Direction, RecordType, Schema, Type
-from .mismatch import NOTHING, Problem, TypeMismatch, mismatch, preview_value
+from .mismatch import NOTHING, REQUIRED, Problem, TypeMismatch, mismatch, preview_value
 from .sum_types import SumType
 
 
@@ -23,7 +23,8 @@ class TaggedUnion(SumType):
         name = self.wire_name_in(sent.get(tag))
         if name is None or (variant := self.variants.get(name, self.other)) is None:
             got = preview_value(sent[tag]) if tag in sent else NOTHING
-            raise TypeMismatch(Problem(self._wanted, got, (tag,)))
+            reason = self._choice if tag in sent else REQUIRED
+            raise TypeMismatch(Problem(self._wanted, got, (tag,), reason))
         return variant
 
     def ignores_unknown(self, variant: StoredRecord) -> bool:

@@ -24,7 +24,6 @@ from .mismatch import (
     InvalidInput,
     Problem,
     TypeMismatch,
-    preview_value,
 )
 from .sum_types import SumType
 
@@ -48,13 +47,16 @@ class ConstraintViolation(SomaError):
     status = 422
 
     def __init__(self, subject: str, violated: Sequence[Violation]) -> None:
-        problems, public = [], []
+        problems = []
+        self.public_problems: list[Problem] = []
+        """The problems without values and without the keys of Maps."""
         for kind, value, location, field in violated[:MAX_PROBLEMS]:
             path = tuple(at[:LONGEST_NAME] if isinstance(at, str) else at for at in location)
-            for wanted in kind.unmet(value):
-                problems.append(Problem(wanted, preview_value(value), path))
-                public.append(f"{Problem(wanted, '', field).prefix}expected {wanted}")
+            for problem in kind.unmet(value):
+                problems.append(problem._replace(location=path))
+                self.public_problems.append(problem._replace(got="", location=field))
         super().__init__(f"{subject}: {TypeMismatch(*problems)}")
+        public = (f"{problem.prefix}expected {problem.wanted}" for problem in self.public_problems)
         self.client_message = "; ".join(public)
         self._public_message = f"{subject}: {self.client_message}"
 

@@ -94,7 +94,7 @@ def test_valid_values_are_converted(declared, sent, wanted):
 def test_invalid_values_are_reported(declared, sent, place, message):
     with pytest.raises(TypeMismatch) as refused:
         type_of(declared).accept(sent)
-    wanted, got, location = refused.value.problems[0]
+    wanted, got, location, _ = refused.value.problems[0]
     assert (location, f"expected {wanted}, got {got}") == (place, message)
 
 

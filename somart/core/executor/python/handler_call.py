@@ -158,7 +158,7 @@ class PythonBridge:
             )
         except TypeMismatch as error:
             messages = []
-            for wanted, got, path in error.problems:
+            for wanted, got, path, _ in error.problems:
                 if path:
                     got += " at " + "".join(f"[{part!r}]" for part in path)
                 messages.append(f"{target} has yielded {got}, and {info.name}() declares {wanted}")

@@ -55,7 +55,7 @@ class ResponseDescriptions:
             for declared in authenticating_handlers(spec.exposure)
         ]
         self._takes_tokens = bool(self._authenticators or spec.manifest.bearer_tokens)
-        error = _error_schema(with_paths=spec.has.client_responses)
+        error = _error_schema(with_details=spec.has.client_responses)
         self.schemas = {own_name(name): error for name in ("Error", "Unfit", "DefaultError")}
         self._message = own_reference("Error")
         self._custom: Content = []
@@ -330,15 +330,17 @@ def _result(kind: Type, wraps: bool) -> Json:
     return whole
 
 
-def _error_schema(with_paths: bool) -> Json:
+def _error_schema(with_details: bool) -> Json:
     """Return one schema for all statuses: clients get their union, and cannot narrow it."""
     parts = {"field": _TEXT, "got": _TEXT, "wanted": _TEXT}
-    if with_paths:
+    if with_details:
         parts["path"] = {
             "type": "array",
             "items": {"anyOf": [_TEXT, {"type": "integer"}]},
             "description": "The names and indexes that lead to the value in the request",
         }
+        parts["code"] = _TEXT | {"description": "What is wrong, such as `required` or `max_length`"}
+        parts["params"] = _ANY_MAP | {"description": "The values for a message, such as `limit`"}
     entry = {"type": "object", "properties": parts, "required": list(parts)}
     return {
         "type": "object",

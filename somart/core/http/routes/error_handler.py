@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from ...errors import SomaError
 from ...validation.handler_signature import ValidationError
+from ...validation.violations import ConstraintViolation
 from ...values import Value
 from ..messages.message import Request, RequestRejected, Response
 from .client_messages import client_message, reason_of
@@ -20,6 +22,7 @@ _KINDS = {
     429: "rate_limited",
 }
 """The kinds of the server's own rejections, by status. All others are `bad_request`."""
+_LANGUAGE = re.compile(r"([a-z]{1,8}(?:-[a-z0-9]{1,8})*)(?:\s*;\s*q=([01](?:\.\d*)?))?", re.I)
 
 
 async def shape_error(
@@ -49,11 +52,13 @@ async def shape_error(
             "message": detail if searches_messages else message,
             "detail": detail,
             # Released programs read these entries as records of exactly three fields.
-            "fields": [problem.as_value(with_path=False) for problem in problems],
+            "fields": [problem.as_value(with_details=False) for problem in problems],
             "paths": [list(problem.path) for problem in problems],
+            "problems": _coded_problems(error),
             "value": error.value if isinstance(error, SomaError) else None,
             "method": request.method,
             "path": request.path,
+            "languages": _languages(request),
         }
     )
     if value is None:
@@ -68,6 +73,26 @@ async def shape_error(
         content_type=shaped.content_type,
         headers=retained + shaped.headers,
     )
+
+
+def _coded_problems(error: Exception) -> list[Value]:
+    """Return the `path`, `code` and `params` of each invalid field of a request or of a write."""
+    if isinstance(error, ValidationError):
+        reasons = [(problem.path, problem.reason) for problem in error.problems]
+    elif isinstance(error, ConstraintViolation):
+        reasons = [(problem.location, problem.reason) for problem in error.public_problems]
+    else:
+        return []
+    return [{"path": list(path), **reason.as_value()} for path, reason in reasons]
+
+
+def _languages(request: Request) -> list[str]:
+    """Return the languages that the client accepts, the preferred one first (RFC 9110, 12.5.4)."""
+    entries = request.headers.get(b"accept-language", b"").decode("latin-1").split(",")
+    matches = (_LANGUAGE.fullmatch(entry.strip()) for entry in entries)
+    weights = {match[1]: float(match[2] or 1) for match in matches if match}
+    accepted = [language for language, weight in weights.items() if weight > 0]
+    return sorted(accepted, key=lambda language: -weights[language])
 
 
 def _message(error: Exception, default: Response) -> str:

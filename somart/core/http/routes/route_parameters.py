@@ -29,7 +29,7 @@ from ...validation.handler_signature import (
     field_errors,
     invalid_fields,
 )
-from ...validation.mismatch import NOTHING, Problem, TypeMismatch
+from ...validation.mismatch import NOTHING, REQUIRED, Problem, TypeMismatch
 from ...values import Value
 from ...values.dates import from_http_date
 from ..messages.body_parsing import parse_query
@@ -82,7 +82,7 @@ class HeadParameter(NamedTuple):
         if is_optional and (values is None or is_blank(self.kind, values)):
             return next(iter(self.default), None)
         if values is None:
-            raise TypeMismatch(Problem(self.kind.name, NOTHING, (self.wire,)))
+            raise TypeMismatch(Problem(self.kind.name, NOTHING, (self.wire,), REQUIRED))
         try:
             return read_field(self.kind, values)
         except TypeMismatch as error:
