@@ -115,6 +115,7 @@ async def send(request: ClientRequest) -> ClientResponse:
     """Return the whole response, whatever its status, after redirects. Raises HTTPFailure."""
     import trio
 
+    note_endpoint(has_failed=request.is_untrusted)  # the job may time out before any response
     async with AsyncExitStack() if request.stream is None else request.stream.network_wait as wait:
         await wait.enter_async_context(waiting())
         await ready()
@@ -122,7 +123,6 @@ async def send(request: ClientRequest) -> ClientResponse:
         import httpx
 
         timeout_ms = request.timeout_ms or default_timeout_ms()
-        note_endpoint(has_failed=request.is_untrusted)  # the job may time out before any response
         try:
             with trio.fail_after(timeout_ms / 1000) as timer:
                 response = await _follow_redirects(request, timer)

@@ -28,7 +28,7 @@ class FakeInternet:
         self.connections = []
         self.requests = []
 
-    def run(self, function, *args, clock=None):
+    def run(self, function, *args):
         async def main():
             trio.socket.set_custom_hostname_resolver(self)
             no_sockets = Mock(**{"socket.side_effect": AssertionError("a real socket")})
@@ -39,7 +39,7 @@ class FakeInternet:
             return result
 
         with patch("trio.open_tcp_stream", self._connect):
-            return trio.run(main, clock=clock)
+            return trio.run(main)
 
     async def getaddrinfo(self, host, port, *_):
         results = self.records.get(host.decode(), [[PUBLIC]])

@@ -9,11 +9,17 @@ from ipaddress import ip_address
 import pytest
 
 from somart import SomaError, std
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.executor.app import App
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.operations.status.error_stats import failing_work
+from somart.core.operations.status.node_overview import state_of
 from somart.core.txn.outbox.job_failures import error_of
 from somart.http_client import pool
 from somart.http_client.public_addresses import is_public, may_be_public
 from tests.runtime.std.fake_internet import PUBLIC, FakeInternet
 from tests.runtime.std.http_provider import attempt_of, no_proxy
+from tests.support.programs import compile_text
 
 __all__ = ["no_proxy"]  # fixtures
 
@@ -153,3 +159,45 @@ def test_a_job_fails_if_a_redirect_would_drop_its_body(
 def test_outside_a_job_only_a_moved_url_fails(internet):
     assert "not delivered" in internet.run(std.http_post, "http://a.test/301?/200", 1)["error"]
     assert internet.run(std.http_post, "http://a.test/302?/200", 1) == ""
+
+
+HOOKS = """cell Hooks {
+    on begin(url: String, untrusted: Bool) {
+        for _ in range(0, 30) { later JOB(url, untrusted) [tries 1, timeout TIMEOUT] }
+    }
+    on returns(url: String, untrusted: Bool) [outside] { http_request("POST", url, { untrusted }) }
+    on inside(url: String, untrusted: Bool) { http_request("POST", url, { untrusted }) }
+    on raises(url: String, untrusted: Bool) [outside] {
+        require returns(url, untrusted).status == 204 else 502 "not delivered"
+    }
+    on reports(url: String, untrusted: Bool) [outside] { returns(url, untrusted) }
+    on reports_failed(url: String, untrusted: Bool, error: Map) {
+        if error.status == 500 { fail(500, "a bug") }
+    }
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("job", "path", "is_untrusted", "verdict"),
+    [
+        ("returns", "503", True, "Healthy"),
+        ("returns", "hang", True, "Healthy"),
+        ("returns", "307?http://localhost/", True, "Healthy"),
+        ("inside", "401", True, "Healthy"),
+        ("raises", "503", True, "Healthy"),
+        ("reports", "503", True, "Healthy"),
+        ("returns", "503", False, "Degraded"),
+        ("raises", "200", True, "Degraded"),
+        ("reports", "500", True, "Degraded"),
+    ],
+)
+def test_only_the_services_own_failures_degrade_it(internet, job, path, is_untrusted, verdict):
+    text = HOOKS.replace("JOB", job).replace("TIMEOUT", "100ms" if path == "hang" else "1min")
+    with App(compile_text(text), StandaloneEngine()) as app:
+        app.call("Hooks", "begin", [f"http://a.test/{path}", is_untrusted])
+        internet.run(JobDispatcher(app, lambda _: None).run_due_jobs)
+        state = state_of(app, {}, None)
+        assert (state["verdict"]["word"], bool(state["attention"])) == (verdict, True)
+        if job != "reports":  # a failing callback is no queue
+            assert bool(failing_work(app)) == (verdict == "Degraded")
