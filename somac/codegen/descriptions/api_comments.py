@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -9,18 +10,28 @@ from ...frontend.program import Program, handlers_of
 from ...frontend.syntax.comments import comment_above
 from ...resolve.annotations.routes import unrouted_handlers
 
+_SENTENCE_END = re.compile(r"\.\s+(?![a-z])|\.$|\n\s*\n")
+
 
 def api_comments(program: Program) -> dict[str, str]:
-    """Return the comments by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
-    # Older programs were written when no client could read their `//` comments.
-    marker = "//" if program.has.published_comments else "///"
-    found = {}
+    """Return the comments by `Cell`, `Cell.handler`, `Type` and `Type.field`.
+
+    The first sentence of a handler's `///` comment is also under `Cell.handler summary`.
+    """
+    comments = {}
     for name, node in _declarations(program):
         source, start = node.span.source, node.span.start
-        begins_line = not source.text[source.text.rfind("\n", 0, start) + 1 : start].strip()
-        if begins_line and (text := comment_above(source, start, marker)):
-            found[name] = text.replace("  \n", "\n")
-    return found
+        if source.text[source.text.rfind("\n", 0, start) + 1 : start].strip():
+            continue  # the comment belongs to what begins the line
+        text = comment_above(source, start, "///")
+        if text and isinstance(node, n.Handler):
+            comments[f"{name} summary"] = " ".join(_SENTENCE_END.split(text)[0].split())
+        # Older programs were written when no client could read their `//` comments.
+        if not text and program.has.published_comments:
+            text = comment_above(source, start)
+        if text:
+            comments[name] = text.replace("  \n", "\n")
+    return comments
 
 
 def _declarations(program: Program) -> Iterator[tuple[str, n.Node]]:

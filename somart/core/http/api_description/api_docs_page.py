@@ -12,66 +12,19 @@ import re
 from base64 import b64encode
 from hashlib import sha256
 from html import escape
+from pathlib import Path
 from typing import Any
 
 from ..messages.message import HTML_TYPE, JSON_TYPE, Response
+from ..routes.page_theme import theme_style
+from .example_values import example_of
 
 Json = dict[str, Any]
 
-_DEEPEST = 8
-"""The depth limit for examples, since record types may be recursive."""
-_STYLE = """
-body { font: 15px/1.5 system-ui, sans-serif; max-width: 64rem; margin: 2rem auto; padding: 0 1rem }
-details { border: 1px solid #8886; border-radius: .4rem; margin: .4rem 0; padding: .4rem .8rem }
-summary { cursor: pointer } code, pre, textarea { font: 13px/1.5 ui-monospace, monospace }
-textarea { box-sizing: border-box; width: 100% } label { display: block; margin: .4rem 0 }
-pre { background: #8882; overflow: auto; padding: .6rem; white-space: pre-wrap }
-pre:has(output:empty) { display: none } body { overflow-wrap: anywhere } nav a { margin-right: 1em }
-b { display: inline-block; min-width: 4.4rem; color: #a50 } small { color: #666; margin-left: .5em }
-.post b { color: #07c } .get b { color: #084 } .delete b { color: #c22 } h4 { margin: 1em 0 .3em }
-mark { float: right; background: #fed; border-radius: 1em; padding: 0 .7em; font-size: 13px }
-td { padding: .1rem .8rem .1rem 0; vertical-align: top } input { min-width: 16rem }
-label span { display: inline-block; min-width: 9rem } td:first-child { white-space: nowrap }
-"""
-
-_SCRIPT = """
-const key = document.getElementById("key");
-function requestOf(form, signal) {
-  const { method, path, media } = form.dataset, headers = {}, query = new URLSearchParams();
-  if (key?.value && !form.dataset.login) {
-    const { header, prefix } = key.dataset;
-    headers[header] = prefix + (prefix === "Basic " ? btoa(key.value) : key.value);
-  }
-  let address = "." + path, body = form.querySelector("textarea")?.value;
-  if (body !== undefined) headers["Content-Type"] = media;
-  else if (media) body = media.startsWith("multipart") ? new FormData() : new URLSearchParams();
-  for (const field of form.querySelectorAll("input")) {
-    if (field.dataset.in === "cookie") continue; // the browser sends its own
-    if (field.dataset.in === "header") {
-      if (field.value) headers[field.name] = field.value;
-    } else if (field.dataset.in === "path") {
-      address = address.replace("{" + field.name + "}", encodeURIComponent(field.value));
-    } else for (const value of field.files ?? [field.value]) {
-      if (value !== "") (field.dataset.in === "query" ? query : body).append(field.name, value);
-    }
-  }
-  if (String(query)) address += "?" + query;
-  const root = new URL(document.body.dataset.root, location);
-  return new Request(new URL(address, root), { method, headers, body, signal });
-}
-for (const form of document.forms) form.addEventListener("submit", async event => {
-  event.preventDefault();
-  const shown = form.querySelector("output"), stop = new AbortController();
-  try {
-    const response = await fetch(requestOf(form, stop.signal));
-    let text = "an event stream: open it with EventSource";
-    if (response.headers.get("Content-Type")?.startsWith("text/event-stream")) stop.abort();
-    else text = await response.text();
-    if (form.dataset.login && response.ok) key.value = JSON.parse(text).access_token;
-    shown.textContent = response.status + " " + response.statusText + "\\n" + text;
-  } catch (error) { shown.textContent = String(error); }
-});
-"""
+_ASSETS = Path(__file__).parent / "assets"
+_STYLE = theme_style() + (_ASSETS / "docs.css").read_text("utf-8")
+_SCRIPT = (_ASSETS / "docs.js").read_text("utf-8")
+_METHOD_COLORS = {"get": "ok", "post": "post", "delete": "bad"}
 _DIGEST = b64encode(sha256(_SCRIPT.encode()).digest()).decode()
 _POLICY = (
     f"default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{_DIGEST}'; "
@@ -98,15 +51,19 @@ def docs_page(document: Json, root: str, source: str) -> str:
             groups[name] = groups.get(name, "") + _operation(path, method, operation, document)
     links = "".join(f'<a href="#tag-{escape(name)}">{escape(name)}</a> ' for name in tags)
     operations = "".join(
-        f'<h2 id="tag-{escape(name)}">{escape(name)}</h2>{_paragraphs(tags.get(name, {}))}{group}'
+        f'<section><h2 id="tag-{escape(name)}">{escape(name)}</h2>'
+        f"{_paragraphs(tags.get(name, {}))}{group}</section>"
         for name, group in groups.items()
     )
     return (
         f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{title}</title>'
-        f'<meta name="viewport" content="width=device-width"><style>{_STYLE}</style></head>'
-        f'<body data-root="{escape(root)}"><h1>{title}</h1>{about}'
-        f'<nav>{links}<a href="{escape(source)}">openapi.json</a></nav>{_key(document)}'
-        f"{operations}{_records(document)}<script>{_SCRIPT}</script></body></html>\n"
+        '<meta name="viewport" content="width=device-width, initial-scale=1">'
+        f'<style>{_STYLE}</style></head><body data-root="{escape(root)}">'
+        f'<header><h1>{escape(info["title"])}</h1>'
+        f'<span class="dim">API, version {escape(info["version"])}</span>'
+        f'<a href="{escape(source)}">openapi.json</a></header>'
+        f'<main>{about}<nav>{links}<a href="#schemas">Schemas</a></nav>{_key(document)}'
+        f"{operations}{_records(document)}</main><script>{_SCRIPT}</script></body></html>\n"
     )
 
 
@@ -139,7 +96,7 @@ def _key(document: Json) -> str:
         label, header, prefix = escape(first["name"]), escape(first["name"]), ""
     sent = f'data-header="{header}" data-prefix="{prefix}"'
     field = f'<input id="key" type="password" autocomplete="off" {sent}>'
-    return f"<h2>Authentication</h2><label><span>{label}</span> {field}{hint}</label>"
+    return f"<section><h2>Authentication</h2><label>{label} {hint}{field}</label></section>"
 
 
 def _callers(operation: Json) -> tuple[str, str]:
@@ -159,41 +116,76 @@ def _callers(operation: Json) -> tuple[str, str]:
 
 def _operation(path: str, method: str, operation: Json, document: Json) -> str:
     fields = "".join(
-        _input(one["name"], one["in"], one["schema"], one["required"])
+        _input(one["name"], one["in"], one["schema"], one["required"], document)
         for one in operation.get("parameters", ())
     )
     content = operation.get("requestBody", {}).get("content", {})
-    if media := next(iter(content), ""):
+    if media := _media_type(content):
         fields += _body(media, content[media]["schema"], document)
     responses = "".join(
-        f"<tr><td>{escape(status)}</td><td>{_describe_response(response, document)}</td></tr>"
+        f"<tr><td><code>{escape(status)}</code></td>"
+        f"<td>{_describe_response(response, document)}</td></tr>"
         for status, response in operation["responses"].items()
     )
     badge, callers = _callers(operation)
-    title = operation.get("description", operation["summary"].partition("(")[0])
-    sentence = re.split(r"\.\s|\.$|\n\n", title)[0]
     login = ' data-login="1"' if (method, path) == ("post", _token_url(document)) else ""
+    breakable_path = escape(path).replace("/", "<wbr>/")
+    color = _METHOD_COLORS.get(method, "warn")
+    repeats_summary = operation.get("description", "").rstrip(".") == operation["summary"]
+    about = "" if repeats_summary else _paragraphs(operation)
     return (
-        f'<details class="{method}"><summary>{badge}<b>{method.upper()}</b> '
-        f"<code>{escape(path)}</code> <small>{_inline(sentence)}</small></summary>"
-        f"<p><code>{escape(operation['summary'])}</code></p>{_paragraphs(operation)}{callers}"
+        f'<details><summary><b class="tag {color}">{method.upper()}</b> '
+        f'<code>{breakable_path}</code> <span class="dim">{_inline(operation["summary"])}</span>'
+        f' {badge}</summary>{about}{callers}<div class="operation">'
         f'<form data-method="{method.upper()}" data-path="{escape(path)}" data-media="{media}"'
-        f"{login}>{fields}<p><button>Send</button></p><pre><output></output></pre></form>"
-        f"<h4>Responses</h4><table>{responses}</table></details>"
+        f"{login}><h3>Request</h3>{fields}<p><button>Send</button></p>"
+        '<pre tabindex="0"><output></output></pre></form>'
+        f"<div><h3>Responses</h3><table>{responses}</table>{_result(operation, document)}</div>"
+        "</div></details>"
     )
 
 
+def _example(schema: Json, document: Json) -> str:
+    value = example_of(schema, document["components"]["schemas"])
+    return escape(json.dumps(value, indent=2, ensure_ascii=False), quote=False)
+
+
+def _result(operation: Json, document: Json) -> str:
+    """Return an example of the successful response, if that is JSON of a known type."""
+    for status, response in operation["responses"].items():
+        schema = response.get("content", {}).get(JSON_TYPE, {}).get("schema")
+        if status.startswith("2") and schema:
+            return f"<h3>Example response</h3><pre>{_example(schema, document)}</pre>"
+    return ""
+
+
 def _body(media: str, schema: Json, document: Json) -> str:
-    heading = f"<h4>Body <small>{media}</small></h4>"
     if media != JSON_TYPE:
-        fields, needed = schema["properties"].items(), schema["required"]
-        return heading + "".join(_input(name, "form", one, name in needed) for name, one in fields)
-    example = json.dumps(sample(schema, document), indent=2, ensure_ascii=False)
+        return "".join(
+            _input(name, "form", field, name in schema["required"], document)
+            for name, field in schema["properties"].items()
+        )
+    example = _example(schema, document)
     rows = example.count("\n") + 1
-    return f'{heading}<textarea name="body" rows="{rows}">{escape(example)}</textarea>'
+    return (
+        f"<label>Body <small>{_type(schema)}, as JSON</small>"
+        f'<textarea name="body" rows="{rows}" spellcheck="false">{example}</textarea></label>'
+    )
 
 
-def _input(name: str, location: str, schema: Json, needed: bool) -> str:
+def _media_type(content: Json) -> str:
+    """Return the first media type of a body that the page has controls for, or ""."""
+    for media, body in content.items():
+        if media == JSON_TYPE or "properties" in body["schema"]:
+            return media
+    return ""
+
+
+def _attribute_text(value: Any) -> str:
+    return escape(value if type(value) is str else json.dumps(value))
+
+
+def _input(name: str, location: str, schema: Json, needed: bool, document: Json) -> str:
     attributes = f'name="{escape(name)}" data-in="{location}"'
     if needed:
         attributes += " required"
@@ -204,11 +196,14 @@ def _input(name: str, location: str, schema: Json, needed: bool) -> str:
     elif name in ("password", "client_secret"):
         attributes += ' type="password"'
     elif (default := schema.get("default")) is not None:
-        attributes += f' value="{escape(default if type(default) is str else json.dumps(default))}"'
+        attributes += f' value="{_attribute_text(default)}"'
+    else:
+        example = example_of(schema.get("items", schema), document["components"]["schemas"])
+        attributes += f' placeholder="{_attribute_text(example)}"'
     note = f"{_type(schema)}, in the {location}"
     if needed:
         note += ", required"
-    return f"<label><span>{escape(name)}</span> <input {attributes}><small>{note}</small></label>"
+    return f"<label>{escape(name)} <small>{note}</small><input {attributes}></label>"
 
 
 def _type(schema: Json) -> str:
@@ -239,30 +234,4 @@ def _records(document: Json) -> str:
         "</pre></details>"
         for name, schema in document["components"]["schemas"].items()
     )
-    return f"<h2>Schemas</h2>{shown}"
-
-
-def sample(schema: Json, document: Json, depth: int = 0) -> Any:
-    """Return an example value for a schema."""
-    if "default" in schema:
-        return schema["default"]
-    if "enum" in schema:
-        return schema["enum"][0]
-    if depth > _DEEPEST:
-        return None
-    if "$ref" in schema:
-        name = schema["$ref"].rpartition("/")[2]
-        return sample(document["components"]["schemas"][name], document, depth + 1)
-    if "anyOf" in schema:
-        return sample(schema["anyOf"][0], document, depth)
-    kinds = schema.get("type", "object")
-    kind = kinds if isinstance(kinds, str) else kinds[0]
-    if kind == "object":
-        needed = schema.get("required", ())
-        fields = schema.get("properties", {}).items()
-        return {
-            name: sample(inner, document, depth + 1) for name, inner in fields if name in needed
-        }
-    if kind == "array":
-        return [sample(schema["items"], document, depth + 1)] if depth < 3 else []
-    return {"string": "", "integer": 0, "number": 0.0, "boolean": False}.get(kind)
+    return f'<section><h2 id="schemas">Schemas</h2>{shown}</section>'

@@ -19,7 +19,6 @@ from ...base.units import TIME_UNITS, format_exactly
 from ...model.parameter_sources import BODY, FIELD, QUERY
 from ...model.path_template import REMAINDER, VARIABLE
 from ...model.program_spec import HandlerInfo, HttpRoute
-from ...model.stored_types import without_constraints
 from ...txn.program import ProgramSpec
 from ...txn.sessions import starts_sessions
 from ...validation.codecs import Codecs
@@ -136,6 +135,7 @@ def _paths(
             method, operation = _named_operation(path, handler, contracts)
         else:
             continue
+        operation["summary"] = _summary(cell, handler.name, comments)
         operation["responses"] = responses.of(operation["operationId"], handler, method == "get")
         operation |= _access(handler, schemes)
         if handler.rate_limits:
@@ -188,7 +188,7 @@ def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
 def _named_operation(path: str, info: HandlerInfo, contracts: ContractRegistry) -> tuple[str, Json]:
     info, contract = info.given, contracts.of(info)
     name = path[1:].replace("/", ".")
-    operation: Json = {"operationId": name, "summary": signature(info)}
+    operation: Json = {"operationId": name}
     reading = is_read_only(info, contract)
     if reading and info.params:
         operation["parameters"] = [_field(contract, at) for at in range(len(info.params))]
@@ -210,7 +210,7 @@ def _route_operation(
         in_body = [param for param in in_body if not types[param].plain]
     elif route.form or declared.has_declared_body or any(map(is_file, contract.types)):
         in_body = [param for param in contract.params if param not in variables]
-    operation: Json = {"operationId": name[1:].replace("/", "."), "summary": signature(info.given)}
+    operation: Json = {"operationId": name[1:].replace("/", ".")}
     parameters = [
         _field(contract, at)
         | ({"name": variables[param], "in": "path", "required": True} if param in variables else {})
@@ -282,12 +282,10 @@ def _access(info: HandlerInfo, schemes: Json) -> Json:
     return found
 
 
-def signature(info: HandlerInfo) -> str:
-    """Return a handler's signature as declared in the source."""
-    types = tuple(map(without_constraints, info.types)) or ("",) * len(info.params)
-    listed = [f"{name}: {kind}".rstrip(": ") for name, kind in zip(info.params, types, strict=True)]
-    returns = f" -> {without_constraints(info.returns)}" if info.returns else ""
-    return f"{info.name}({', '.join(listed)}){returns}"
+def _summary(cell: str, handler: str, comments: Mapping[str, str]) -> str:
+    """Return the summary that a handler's author has written, or else its name in words."""
+    words = handler.replace("_", " ").strip()
+    return comments.get(f"{cell}.{handler} summary") or words[:1].upper() + words[1:]
 
 
 # --- requests -------------------------------------------------------------------------------------

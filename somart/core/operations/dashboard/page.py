@@ -15,6 +15,7 @@ from pathlib import Path
 from ...base.units import format_duration
 from ...executor.node_events import build_of
 from ...http.messages.message import HTML_TYPE, Response
+from ...http.routes.page_theme import theme_style
 from ...model.slot_properties import retention_of
 from ...model.step_labels import labelled
 from ...model.workflow_spec import is_generated
@@ -52,6 +53,7 @@ def support_page() -> Response:
 
 def _page(template: str, style: str, script: str, values: dict[str, str]) -> Response:
     """Return a page that may use only its own script and style, and connect only to this server."""
+    style = theme_style() + style
     values = {**values, "style": style, "script": script}
     content = _FIELD.sub(lambda field: values[field[1]], _part(template))
     policy = (
