@@ -56,3 +56,10 @@ def test_only_a_doc_comment_is_a_summary(page):
     assert summaries == ["Place order", "Changes a note, e.g. its title"]
     assert "Other fields stay." in page.text
     assert "next programmer" not in page.text
+
+
+def test_a_form_for_a_tagged_union_is_offered_as_json():
+    program = """cell type Event [tag("type")] { variants { Paid { cents: Int }, Closed } }
+        cell Hooks { on receive(event: Event) [POST "/events", form] { 1 } }"""
+    page = BeautifulSoup(Served(program).ask("GET", "/docs").body, "html.parser")
+    assert json.loads(page.textarea.text) == {"type": "Paid", "cents": 1}
