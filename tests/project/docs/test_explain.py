@@ -28,7 +28,7 @@ KEYWORDS = {
     *SECTIONS,
     *STATEMENTS,
 }
-TOPICS = {"catch", "comments", "regex", "transaction"}
+TOPICS = {"catch", "comments", "debug", "debugger", "regex", "transaction"}
 """The words of keywords.toml that are not code."""
 NOT_KEYS = {"declared", "etcd", "intervals", "proxies"}
 """The fields of the manifest whose keys have other names."""
