@@ -58,6 +58,7 @@ def compile_relocated(text: str, filename: str, source_map: SourceMap) -> CodeTy
         start = module_map.position(method)
         if start is not None and start.file in paths:
             _move(method, start, module_map)
+            _start_at_first_line(method)
             method_paths[qualified_name] = paths[start.file]
     code = compile(tree, f"{source_map.root}/{filename}", "exec")
     return _with_paths(code, method_paths, None)
@@ -92,6 +93,16 @@ def _move(method: _Method, start: _Position, module_map: _ModuleMap) -> None:
             node.lineno = node.end_lineno = position.line
             node.col_offset = node.end_col_offset = position.column - 1
         pending.extend((child, position) for child in ast.iter_child_nodes(node))
+
+
+def _start_at_first_line(method: _Method) -> None:
+    """Start each function at its lowest line. Python 3.14 traces an earlier one 256 lines off."""
+    for function in ast.walk(method):
+        if not isinstance(function, _Method | ast.Lambda | ast.GeneratorExp):
+            continue
+        first = min(node.lineno for node in ast.walk(function) if isinstance(node, _Positioned))
+        for head in (function, *getattr(function, "decorator_list", ())):
+            head.lineno = head.end_lineno = first
 
 
 def _with_paths(code: CodeType, method_paths: Mapping[str, str], path: str | None) -> CodeType:

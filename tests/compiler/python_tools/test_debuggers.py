@@ -6,12 +6,15 @@ import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from types import CodeType
 
 import httpx
 import pytest
 
+from somac.source_positions import compile_relocated
 from somart.core.base import debugging
 from somart.core.base.debugger_clock import DebuggerClock
+from somart.core.model.program_spec import SourceMap
 from tests.compiler.python_tools.debug_client import DebugClient
 from tests.compiler.python_tools.projects import lines_with, write_project
 from tests.support.commands import call_soma
@@ -137,6 +140,22 @@ def test_cprofile_names_handlers_and_their_lines(project):
     calls = {key: row[0] for key, row in pstats.Stats(str(project / "profile")).stats.items()}
     assert calls[str(project / "lib/shipping.cell"), 5, "pack"] == 1
     assert (str(project / "main.cell"), 5, "order") in calls
+
+
+def nested_code(code):
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield constant
+            yield from nested_code(constant)
+
+
+def test_no_function_has_a_line_before_its_first():
+    """Python 3.14 would trace such a line as another."""
+    text = "class A:\n  def f(self):\n    def query():\n      return len([])\n"
+    rows = [(2, "a.cell", 10, 1), (3, "a.cell", 14, 1), (4, "a.cell", 11, 1)]
+    source_map = SourceMap({"a.py": rows}, relocated={"/a.cell": "a.cell"})
+    _, *functions = nested_code(compile_relocated(text, "a.py", source_map))
+    assert [code.co_firstlineno for code in functions] == [10, 11]
 
 
 def test_the_clock_leaves_out_a_stop():
