@@ -5,6 +5,7 @@ import re
 import pytest
 
 from somac.cli.source_commands.new import STARTERS
+from somac.formatter import format_text
 from tests.support.commands import call_soma
 
 pytestmark = [pytest.mark.slow, pytest.mark.soak]
@@ -14,7 +15,7 @@ REMOVALS = {
     r'(policy "[^{]+)\{[^}]+\}': r"\1{ true }",
     r"(?s)\brequire (.+?)\s+else \d+ \"[^\"]+\"": r"let _ = \1",
     r"(?m)^ +(emit |sign_out\(|revoke_access\(|\w+_(hashes|changes)\.delete\().+": "",
-    r"(?<!on )withdraw_invitations\(.+?\)": "",
+    r"(?<!on )withdraw_invitations\(.+?\)": "print(org)",
     r"reauthenticate\(req.user, \w+\)": "account_of(req.user)",
     r"checked_hash\(password\)": "hash_password(password)",
     r"owned_org\(org, [\w.]+\)": "visible_org(org)",
@@ -35,11 +36,22 @@ def mutants():
                 yield pytest.param(path.relative_to(STARTER), mutant, id=f"{path.name}:{line}")
 
 
-@pytest.mark.parametrize(("file", "mutant"), list(mutants()))
-def test_a_removed_guard_is_noticed(file, mutant, tmp_path, monkeypatch):
+@pytest.fixture(autouse=True)
+def in_new_project(tmp_path, monkeypatch):
     call_soma("new", tmp_path, "--template", "product").check()
     monkeypatch.chdir(tmp_path)
+
+
+def passes_its_checks():
+    return call_soma("test").code == 0 and call_soma("verify").code == 0
+
+
+def test_the_unchanged_starter_passes():
+    assert passes_its_checks()
+
+
+@pytest.mark.parametrize(("file", "mutant"), list(mutants()))
+def test_a_removed_guard_is_noticed(file, mutant):
+    assert format_text(mutant).text, "the removal has left a syntax error"
     file.write_text(mutant)
-    tests = call_soma("test")
-    assert " tests: " in tests.out, tests.err  # it still compiles
-    assert tests.code or call_soma("verify").code
+    assert not passes_its_checks()
