@@ -196,7 +196,7 @@ class _AccountsBase(Cell):
         app: App
 
     def soma_query_user_with_accounts(self: Accounts, address: Value) -> Value:
-        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell:186"""
+        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell:191"""
         _value_2: Value = std.slot_query(self.accounts, "keys")
 
         async def _step(user: Value) -> Value:

@@ -561,7 +561,7 @@ class _OrgsBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading(("|key(0):Int",), _condition)]),)
 
     def soma_query_my_orgs_members(self: Orgs, req: Value) -> Value:
-        """members.values |> filter(m => m.user == req.user) — orgs.cell:79"""
+        """members.values |> filter(m => m.user == req.user) — orgs.cell:80"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -581,7 +581,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_members(self: Orgs, org: Value) -> Value:
         """members.values
-        |> filter(m => m.org == org) — orgs.cell:85"""
+        |> filter(m => m.org == org) — orgs.cell:87"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -664,7 +664,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
         """invitations.values
-        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:89"""
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:91"""
         _value_2: Value = std.slot_query(
             self.invitations, "values", self.soma_query_policies_of_invitations()
         )
@@ -692,7 +692,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_my_invitations(self: Orgs, email: Value) -> Value:
-        """invitations.values |> filter(i => i.email == email) — orgs.cell:135"""
+        """invitations.values |> filter(i => i.email == email) — orgs.cell:139"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -711,7 +711,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_withdraw_invitations(self: Orgs, org: Value, sender: Value) -> Value:
-        """invitations.values |> filter(i => i.org == org && i.sender == sender) — orgs.cell:153"""
+        """invitations.values |> filter(i => i.org == org && i.sender == sender) — orgs.cell:159"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -736,7 +736,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_address_released_invitations(self: Orgs, email: Value) -> Value:
-        """invitations.values |> filter(i => i.email == email) — orgs.cell:160"""
+        """invitations.values |> filter(i => i.email == email) — orgs.cell:166"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -755,7 +755,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_account_closing_orgs(self: Orgs, user: Value) -> Value:
-        """any(orgs.values, o => o.owner == user) — orgs.cell:166"""
+        """any(orgs.values, o => o.owner == user) — orgs.cell:172"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.orgs, "values").any(
@@ -768,7 +768,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_close_org_members(self: Orgs, org: Value) -> Value:
-        """members.values |> filter(m => m.org == org) — orgs.cell:173"""
+        """members.values |> filter(m => m.org == org) — orgs.cell:179"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.members, "values").filter(
@@ -891,7 +891,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_invitations_straight(self: Orgs, org: Value, soma_rows: Value) -> Value:
         """invitations.values
-        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:89"""
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:91"""
         return (
             std.slot_query(self.invitations, "values", self.soma_query_policies_of_invitations())
             .filter(

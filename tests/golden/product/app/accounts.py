@@ -21,7 +21,7 @@ class Accounts(_AccountsBase):
         ),
     )
     async def request_link(self, email: str) -> Value:
-        """on request_link(email: String [email, max_length(254)]) — accounts.cell:29"""
+        """on request_link(email: String [email, max_length(254)]) — accounts.cell:30"""
         self.soma_later(
             "Accounts",
             "mail_link",
@@ -35,7 +35,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_link", "email: String", returns="String", outside=True)
     async def mail_link(self, email: str) -> str:
-        """on mail_link(email: String) — accounts.cell:43"""
+        """on mail_link(email: String) — accounts.cell:44"""
         token: str = std.uuid()
         path = "".join(["/password#", str(std.url_encode({"email": email, "token": token}))])
         await self.app.Mail.send(
@@ -45,13 +45,13 @@ class Accounts(_AccountsBase):
 
     @handler("mail_link_done", "email: String", "hash: String")
     async def mail_link_done(self, email: str, hash_: str) -> Value:
-        """on mail_link_done(email: String, hash: String) — accounts.cell:49"""
+        """on mail_link_done(email: String, hash: String) — accounts.cell:50"""
         await self.token_hashes.set(email, self.app.codecs.checked(hash_, "token_hashes", "String"))
         return None
 
     @handler("mail_link_failed", "email: String", "error: Map")
     def mail_link_failed(self, email: str, error: dict[str, Value]) -> Value:
-        """on mail_link_failed(email: String, error: Map) — accounts.cell:50"""
+        """on mail_link_failed(email: String, error: Map) — accounts.cell:51"""
         std.print(f"a link was not sent: {ops.text(error)}")
         return None
 
@@ -66,7 +66,7 @@ class Accounts(_AccountsBase):
         returns="Profile",
     )
     async def set_password(self, req: Value, email: str, token: str, password: str) -> Profile:
-        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:52"""
+        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:54"""
         if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
             raise ops.rejected(400, "The link is used up or has expired.")
         user: Value = _value if (_value := await self.user_with(email)) is not None else std.uuid()
@@ -103,7 +103,7 @@ class Accounts(_AccountsBase):
         returns="Profile",
     )
     async def login(self, req: Value, email: str, password: str) -> Profile:
-        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:65"""
+        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:68"""
         user: Value = _value if (_value := await self.user_with(email)) is not None else ""
         _value_2: Value
         _subject: Value = await self.accounts.get(user)
@@ -118,13 +118,13 @@ class Accounts(_AccountsBase):
 
     @handler("logout", http_route="POST /api/logout", status=204, user=True)
     def logout(self) -> Value:
-        """on logout() — accounts.cell:81"""
+        """on logout() — accounts.cell:84"""
         std.sign_out()
         return None
 
     @handler("me", "req: Request", http_route="GET /api/me", returns="Profile", user=True)
     async def me(self, req: Value) -> Profile:
-        """on me(req: Request) — accounts.cell:83"""
+        """on me(req: Request) — accounts.cell:87"""
         return ops.typed(
             self.app.codecs.returned(
                 std.merge(
@@ -147,7 +147,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def change_password(self, req: Value, current_password: str, password: str) -> Profile:
-        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell:85"""
+        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell:89"""
         account = await self.reauthenticate(ops.entry(req, "user"), current_password)
         await self.accounts.set(
             ops.entry(req, "user"),
@@ -172,7 +172,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def request_email_change(self, req: Value, email: str, password: str) -> Value:
-        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:95"""
+        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:99"""
         await self.reauthenticate(ops.entry(req, "user"), password)
         self.soma_later(
             "Accounts",
@@ -188,7 +188,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation", "user: String", "email: String", returns="String", outside=True)
     async def mail_confirmation(self, user: str, email: str) -> str:
-        """on mail_confirmation(user: String, email: String) — accounts.cell:102"""
+        """on mail_confirmation(user: String, email: String) — accounts.cell:106"""
         token: str = std.uuid()
         path = "".join(["/email#", str(std.url_encode({"email": email, "token": token}))])
         await self.app.Mail.send(
@@ -198,7 +198,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation_done", "user: String", "email: String", "token_hash: String")
     async def mail_confirmation_done(self, user: str, email: str, token_hash: str) -> Value:
-        """on mail_confirmation_done(user: String, email: String, token_hash: String) — accounts.cell:108"""
+        """on mail_confirmation_done(user: String, email: String, token_hash: String) — accounts.cell:112"""
         await self.email_changes.set(
             user,
             self.app.codecs.checked(
@@ -209,7 +209,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation_failed", "user: String", "email: String", "error: Map")
     def mail_confirmation_failed(self, user: str, email: str, error: dict[str, Value]) -> Value:
-        """on mail_confirmation_failed(user: String, email: String, error: Map) — accounts.cell:111"""
+        """on mail_confirmation_failed(user: String, email: String, error: Map) — accounts.cell:115"""
         std.print(f"a link was not sent: {ops.text(error)}")
         return None
 
@@ -223,7 +223,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def change_email(self, req: Value, email: str, token: str) -> Profile:
-        """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell:116"""
+        """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell:121"""
         change = await self.email_changes.get(ops.entry(req, "user"))
         _value: Value
         if change is None:
@@ -264,7 +264,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def delete_account(self, req: Value, password: str) -> Value:
-        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell:129"""
+        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell:134"""
         email_in_parts = await self.reauthenticate(ops.entry(req, "user"), password)
         email = email_in_parts["email"]
         await self.emit_async("account_closing", ops.entry(req, "user"))
@@ -274,7 +274,7 @@ class Accounts(_AccountsBase):
 
     @handler("start_session", "req: Request", "user: String", returns="Profile")
     async def start_session(self, req: Value, user: str) -> Profile:
-        """on start_session(req: Request, user: String) — accounts.cell:140"""
+        """on start_session(req: Request, user: String) — accounts.cell:145"""
         email_joined_in_parts = await self.account_of(user)
         email = email_joined_in_parts["email"]
         joined = email_joined_in_parts["joined"]
@@ -288,14 +288,14 @@ class Accounts(_AccountsBase):
 
     @handler("revoke_access", "user: String", "email: String")
     async def revoke_access(self, user: str, email: str) -> Value:
-        """on revoke_access(user: String, email: String) — accounts.cell:149"""
+        """on revoke_access(user: String, email: String) — accounts.cell:154"""
         std.sign_out(user)
         await self.token_hashes.delete(email)
         return await self.email_changes.delete(user)
 
     @handler("end_sessions", "email: String")
     async def end_sessions(self, email: str) -> Value:
-        """on end_sessions(email: String) — accounts.cell:156"""
+        """on end_sessions(email: String) — accounts.cell:161"""
         _value: Value
         _subject: Value = await self.user_with(email)
         the_value = _subject
@@ -307,7 +307,7 @@ class Accounts(_AccountsBase):
 
     @handler("reauthenticate", "user: String", "password: String", returns="Account")
     async def reauthenticate(self, user: str, password: str) -> Account:
-        """on reauthenticate(user: String, password: String) — accounts.cell:161"""
+        """on reauthenticate(user: String, password: String) — accounts.cell:166"""
         account = await self.account_of(user)
         if not await std.check_password(password, account["password_hash"]):
             raise ops.rejected(403, "The password is wrong.")
@@ -315,21 +315,21 @@ class Accounts(_AccountsBase):
 
     @handler("checked_hash", "password: String", returns="String")
     async def checked_hash(self, password: str) -> str:
-        """on checked_hash(password: String) — accounts.cell:167"""
+        """on checked_hash(password: String) — accounts.cell:172"""
         if await self.is_common(password):
             raise ops.rejected(422, "This password is too common. Try several words.")
         return ops.typed(await std.hash_password(password))
 
     @handler("is_common", "password: String", returns="Bool", python="thread")
     async def is_common(self, password: str) -> bool:
-        """on is_common(password: String) — accounts.cell:171"""
+        """on is_common(password: String) — accounts.cell:176"""
         return ops.typed(
             await call_python(self, "is_common", "passwords:is_common", password, pure=True)
         )
 
     @handler("notify", "email: String", "subject: String")
     async def notify(self, email: str, subject: str) -> Value:
-        """on notify(email: String, subject: String) — accounts.cell:173"""
+        """on notify(email: String, subject: String) — accounts.cell:178"""
         text = "If you did not do this, contact us at once."
         self.soma_later(
             "Mail",
@@ -346,7 +346,7 @@ class Accounts(_AccountsBase):
 
     @handler("account_of", "user: String", returns="Account")
     async def account_of(self, user: str) -> Account:
-        """on account_of(user: String) — accounts.cell:178"""
+        """on account_of(user: String) — accounts.cell:183"""
         _subject: Value = await self.accounts.get(user)
         the_value = _subject
         if the_value is None:
@@ -355,7 +355,7 @@ class Accounts(_AccountsBase):
 
     @handler("email_of", "user: String", returns="String")
     async def email_of(self, user: str) -> str:
-        """on email_of(user: String) — accounts.cell:181"""
+        """on email_of(user: String) — accounts.cell:186"""
         _value: Value
         _subject: Value = await self.accounts.get(user)
         if _subject is None:
@@ -367,7 +367,7 @@ class Accounts(_AccountsBase):
 
     @handler("user_with", "email: String", returns="String?")
     async def user_with(self, email: str) -> str | None:
-        """on user_with(email: String) — accounts.cell:184"""
+        """on user_with(email: String) — accounts.cell:189"""
         address: str = std.lowercase(email)
         return ops.typed(await self.soma_query_user_with_accounts(address).run_async())
 
