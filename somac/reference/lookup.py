@@ -19,6 +19,8 @@ from .manual import FENCE, Section, pages, section_at, sections_of, whole_page
 _SEARCHED_FOLDERS = ("reference/", "handbook/", "recipes/")
 _SUMMARIES = ("annotations", "benchmarks", "builtins", "cheat-sheet", "diagnostics", "limitations")
 """The pages that mention most names, and describe none of them."""
+_SYNONYMS = {"timezone": "dates#time-zones", "mail": "email"}
+_SYNONYMS |= dict.fromkeys(("keys", "entries"), "language#record-literals-and-indexing")
 _CODE = re.compile(r"`([^`\n]+)`")
 _NAME_CELL = re.compile(r"^\| ((?:`[^`\n]+`(?:, | or | and | / )?)+) \|", re.MULTILINE)
 _DEFINED_NAME = re.compile(r"(?:soma |\[[\w.]+\] |\[|-+)?([\w-]+)")
@@ -64,6 +66,7 @@ def declared_sections(word: str) -> list[Section]:
 
 def find_sections(query: str) -> list[Section]:
     """Return the sections for a query, best first. Mere mentions are the last resort."""
+    query = _SYNONYMS.get(query, query)
     word = bare_word(query)
     addressed = section_at(query)
     if addressed and query != addressed.page.name:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.annotations import describe_targets, meanings_of
 from ...frontend.catalogue.builtins import BUILTINS
+from ...frontend.syntax.foreign_syntax import library_hint
 from ...reference.entries import entries
 from ...reference.lookup import bare_word, declared_sections, find_sections, known_words
 from ...reference.manual import CONTENTS, Section, sections_of, subsections_of, with_commands
@@ -32,6 +33,8 @@ def explain_word(query: str) -> int:
         print_stdout(f"`{word}` is not implemented, so a call fails. See `soma explain python`.")
     elif sections := find_sections(query):
         _print_markdown(_article(word, sections))
+    elif hint := library_hint(word):
+        print_stdout(f"`{word}` is no builtin: {hint.message}. For example, `{hint.example}`.")
     else:
         print_error(f"the manual has nothing on '{query}'{_suggestion(word, known_words())}")
         print_stderr(f"  = hint: `soma explain {CONTENTS}` lists its pages")

@@ -167,3 +167,11 @@ def test_a_narrow_terminal_gets_wrapped_tables_that_omit_nothing(explain, monkey
 def test_the_list_of_annotations_is_current():
     """`python -m somac.reference` rewrites it."""
     assert pages()["annotations"].file.read_text("utf-8") == annotations_page()
+
+
+@pytest.mark.parametrize(
+    ("word", "expected"),
+    [("pad_left", "pad_start("), ("timezone", "# Time zones"), ("mail", "# Sending email")],
+)
+def test_a_name_from_elsewhere_leads_to_the_one_of_soma(explain, word, expected):
+    assert expected in explain(word)
