@@ -22,7 +22,10 @@ _QUOTE = '"'
 _FORMULA = re.compile(r"'*+\s*+[=+@＝＋－＠-]")
 """The start of a String that a spreadsheet would calculate. A leading apostrophe marks it as text;
 one that already has apostrophes gets another, so that reading can remove one."""
-_HARMLESS = re.compile(r"[+-]?[0-9][0-9 ]*+([.,][0-9]++)?|[+-]")
+_HARMLESS = re.compile(
+    r"[+-]?[0-9][0-9 ]*+([.,'\u2019\xa0\u202f][0-9]{3}(?![0-9]))*+([.,][0-9]++)?|[+-]"
+)
+"""A sign alone, or a number, whose thousands may be separated."""
 _MONTH = r"(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)[a-z]{0,6}"
 _CONVERTED = re.compile(
     r"'*+(?!(?:0|[1-9][0-9]{0,10})\Z)"  # a short number is shown and saved as it is written
