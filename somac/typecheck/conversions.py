@@ -66,6 +66,7 @@ class Conversion(NamedTuple):
     returned: bool = False
     layout: object = None
     first: Conversion | None = None
+    always_fails: bool = False  # so the error is the program's, not a client's
 
     def runtime_call(self, handler: str) -> tuple[str, tuple[object, ...]]:
         """Return the function in `ops`, `std` or `codecs`, and its arguments after the value."""

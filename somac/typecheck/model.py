@@ -100,6 +100,7 @@ class Type(NamedTuple):
     owner: str = ""
     caught: bool = False  # whether this is the `error` of a `try`
     stored: bool = False  # whether a workflow has stored this lambda, or this `error`
+    has_data_keys: bool = False  # whether this untyped Map was built with computed keys
 
     @property
     def format(self) -> str:
@@ -441,6 +442,7 @@ def _merge(a: Type, b: Type) -> Type | None:
             filled=filled,
             key_of=key_of,
             key=a.key,
+            has_data_keys=a.has_data_keys and b.has_data_keys,
             parts=_join_parts(a, b),
             ref=None if is_marked and a.ref is not b.ref else a.ref,
             size=max(found.size, a.size, b.size),

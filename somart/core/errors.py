@@ -95,6 +95,9 @@ class SomaError(Exception):
     duplicate_fields: tuple[str, ...] = ()
     """The fields of the `unique` that has rejected a write."""
 
+    rejected_option: object = None
+    """The zone, pattern or rounding mode that a builtin has rejected."""
+
     delegations = 0
     """The number of `delegate` calls that have passed the error on."""
 
@@ -159,9 +162,10 @@ def type_error(message: str) -> SomaError:
     return SomaError(message)
 
 
-def invalid_value(message: str) -> SomaError:
+def invalid_value(message: str, option: object = None) -> SomaError:
     """Return the error for data that a builtin cannot read. Its status is 422, as for arguments."""
     error = SomaError(message)
+    error.rejected_option = option
     error.status = 422
     return error
 

@@ -13,6 +13,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.annotations.wire_options import streams_files
 from ...resolve.code.bodies import Body
+from ...typecheck.model import MAPS, Absence
 from ...typecheck.rules.record_sizes import has_byte_size
 from ..context import CheckContext, warning
 from .findings import BuiltinUse, builtin_uses, insert, trap
@@ -42,8 +43,14 @@ def check_misread_values(context: CheckContext) -> Iterator[Diagnostic]:
     for use in uses:
         if use.name in _WRITERS and not use.body.is_test:
             yield from _ignored_write(use)
-        elif use.name == "response" and holds_whole_files:
-            yield from _file_as_body(use)
+        elif use.name == "response":
+            yield from _rows_as_csv(use)
+            if holds_whole_files:
+                yield from _file_as_body(use)
+        elif use.name == "join" and len(use.args) < 3:
+            yield from _joined_values(use)
+        elif use.name == "markup" and use.args:
+            yield from _escaped_twice(use)
         elif use.name in _NEED_STRINGS and has_markup:
             yield from _markup_as_string(use)
 
@@ -53,6 +60,12 @@ def _unreachable_defaults(context: CheckContext, body: Body) -> Iterator[Diagnos
     for node in context.resolution.nodes(body):
         if type(node) is n.Binary and node.op == "??":
             lookup, operator = node.left, "??"
+            if isinstance(lookup, n.Field) and _is_never_unit(context, lookup):
+                lookup = lookup.target
+        elif type(node) is n.Binary and node.op in ("==", "!=") and node.right.span.text == "()":
+            lookup, operator = node.left, f"{node.op} ()"
+            if not _is_never_unit(context, lookup):
+                continue
         elif type(node) is n.Match and node.sugar and _is_before(node.subject, "?."):
             lookup, operator = node.subject, "?."
         else:
@@ -64,11 +77,19 @@ def _unreachable_defaults(context: CheckContext, body: Body) -> Iterator[Diagnos
         if owner.kind not in ("List", "String", "Bytes") or owner.parts or owner.element.absence:
             continue
         message = f"an index beyond the end of a {owner.kind} fails, so `{operator}` does not apply"
-        if owner.kind != "List":
+        index = lookup.args[0]
+        if owner.kind != "List" or (isinstance(index, n.Int) and index.value < -1):
             yield trap("A504", message, lookup, "test the length first, or use `slice`")
+        elif _is_before(lookup, "."):
+            yield trap("A504", message, lookup, "write `.get(index)?.field`, or `.last?.field`")
         else:
             fix = "write `.get(index)`, which gives `()` there, or `last(…)` for the index -1"
             yield trap("A504", message, lookup, fix, *_checked_lookup(lookup))
+
+
+def _is_never_unit(context: CheckContext, node: n.Node) -> bool:
+    given = context.types.of(node)
+    return not (given.dynamic or given.absence or given.kind in ("Unit", "Variable"))
 
 
 def _is_before(node: n.Node, text: str) -> bool:
@@ -78,7 +99,7 @@ def _is_before(node: n.Node, text: str) -> bool:
 def _checked_lookup(lookup: n.Method) -> list[Edit]:
     """Return the edit for a literal index. Another may be negative, for which `get` gives `()`."""
     index, target, end = lookup.args[0], lookup.target, lookup.span.end
-    if not isinstance(index, n.Int) or index.value < -1:
+    if not isinstance(index, n.Int):
         return []
     brackets = f"[{index.value}]"
     member = ".last" if index.value == -1 else f".get({index.value})"
@@ -97,8 +118,7 @@ def _returned_file(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 def _file_as_body(use: BuiltinUse) -> Iterator[Diagnostic]:
     if not has_byte_size(use.context.types.declarations, use.type(1)):
         return
-    names = range(2, len(use.args), 2)
-    media = [use.string(at + 1) for at in names if (use.string(at) or "").lower() == "content-type"]
+    media = _media_types(use)
     if media and is_json(media[-1] or ""):
         return
     file = use.args[1]
@@ -116,14 +136,56 @@ def _markup_as_string(use: BuiltinUse) -> Iterator[Diagnostic]:
     if "markup" in use.context.handler_names or use.type(0).kind in ("List", "Map"):
         return
     for argument in use.args:
-        var = use.context.resolution.scopes(use.body).var(argument)
-        if var is not None and var.origin != "let":  # `origins` sees only what is assigned to it
-            continue
-        sources = [node for node, _ in origins(use.context, use.body, argument)]
-        if sources and all(isinstance(x, n.Call) and x.name == "markup" for x in sources):
+        if _is_markup(use, argument):
             message = f"`{use.name}` takes a String, and cannot read markup"
-            edits = insert(argument.span.start, "to_string("), insert(argument.span.end, ")")
-            yield trap("A501", message, argument, "get its HTML with `to_string(…)`", *edits)
+            # No edit: the result would be a String, which a page escapes and a route sends as JSON.
+            fix = "change the text before it becomes markup, or get the HTML with `to_string(…)`"
+            yield trap("A501", message, argument, fix)
+
+
+def _is_markup(use: BuiltinUse, value: n.Node) -> bool:
+    var = use.context.resolution.scopes(use.body).var(value)
+    if var is not None and var.origin != "let":  # `origins` sees only what is assigned to it
+        return False
+    sources = [node for node, _ in origins(use.context, use.body, value)]
+    return bool(sources) and all(isinstance(x, n.Call) and x.name == "markup" for x in sources)
+
+
+def _interpolated(text: n.Node) -> list[n.Expr]:
+    parts = text.parts if isinstance(text, n.Str) else ()
+    return [part.expr for part in parts if isinstance(part, n.Hole) and part.expr is not None]
+
+
+def _escaped_twice(use: BuiltinUse) -> Iterator[Diagnostic]:
+    """Report a value in `markup(…)` that is a plain string with markup in it."""
+    for value in _interpolated(use.args[0]):
+        for text, _ in origins(use.context, use.body, value):
+            holes = _interpolated(text)
+            is_local = holes and any(x is text for x in use.context.resolution.nodes(use.body))
+            if is_local and any(_is_markup(use, hole) for hole in holes):
+                message = "this string turns markup into text, which the page escapes again"
+                yield trap("A502", message, text, 'write `markup("…")` here too')
+
+
+def _joined_values(use: BuiltinUse) -> Iterator[Diagnostic]:
+    item = use.type(0).element
+    if item.kind in (*MAPS, "List") or item.absence is Absence.CHECKED:
+        message = f"`join` uses each item of type {item} as text"
+        fix = "give each item its String with `map`, or remove `()` with `filter`"
+        yield trap("A502", message, use.args[0], fix)
+
+
+def _rows_as_csv(use: BuiltinUse) -> Iterator[Diagnostic]:
+    is_csv = any((media or "").startswith("text/csv") for media in _media_types(use))
+    if is_csv and use.type(1).kind == "List":
+        message = "this sends the rows as JSON, whatever the `Content-Type`"
+        yield trap("A502", message, use.args[1], "format them with `to_csv(…)`")
+
+
+def _media_types(use: BuiltinUse) -> list[str | None]:
+    """Return each `Content-Type` of a `response`, or None for a computed one."""
+    names = range(2, len(use.args), 2)
+    return [use.string(at + 1) for at in names if (use.string(at) or "").lower() == "content-type"]
 
 
 def _ignored_write(use: BuiltinUse) -> Iterator[Diagnostic]:

@@ -9,6 +9,7 @@ from ..context import CheckContext
 from ..legacy.changes import check_changes
 from .calls import check_calls, hidden_handler
 from .findings import builtin_uses
+from .misread_literals import check_misread_literals
 from .misread_values import check_misread_values
 from .missing_arguments import check_missing_arguments
 from .propagation import check_propagation
@@ -45,6 +46,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
         yield from check_misread_values(context)
         for body in context.bodies:
             yield from check_variables(context, body)
+            yield from check_misread_literals(context, body)
 
 
 def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -> list[Diagnostic]:

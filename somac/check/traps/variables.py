@@ -87,7 +87,8 @@ def _shadowing_let(variables: _Variables, let: n.Let) -> Iterator[Diagnostic]:
     inner, outer = variables.scopes.var(let), variables.visible(let.name, let)
     if inner is None or outer is None or inner is outer or inner.function is not outer.function:
         return
-    if inner.reads and not _looks_accumulated(variables, let, outer):
+    is_suspect = _looks_accumulated(variables, let, outer) or _keeps_start(variables, let, outer)
+    if inner.reads and not is_suspect:
         return
     message = f"this declares a new '{let.name}' for its block, and the outer one keeps its value"
     fix = "remove `let` to assign to the outer variable, or choose another name"
@@ -107,6 +108,16 @@ def _looks_accumulated(variables: _Variables, let: n.Let, outer: Var) -> bool:
     return any(read.span.start >= loop.span.end for read in variables.reads(outer, variables.root))
 
 
+def _keeps_start(variables: _Variables, let: n.Let, outer: Var) -> bool:
+    """Return whether `outer` only ever has a literal, yet is read both up to `let` and after it."""
+    declarations = (x for x in walk(variables.root) if isinstance(x, n.Let))
+    start = next((x.value for x in declarations if variables.scopes.var(x) is outer), None)
+    if outer.writes != 1 or not isinstance(start, n.Int | n.Float | n.Bool | n.Str | n.ListLit):
+        return False
+    offsets = [read.span.start for read in variables.reads(outer, variables.root)]
+    return bool(offsets) and min(offsets) < let.span.end <= max(offsets)
+
+
 def _literal_key(
     context: CheckContext, variables: _Variables, literal: n.Call, key: n.Expr, value: n.Expr
 ) -> Iterator[Diagnostic]:
@@ -119,10 +130,15 @@ def _literal_key(
         return  # a record or a response
     if (var := variables.visible(name, literal)) is None:
         return
-    is_certain = spread is not None and variables.is_looked_up(var, spread)
-    is_unrelated = _is_typed_map(entries) and not variables.reads(var, value)
+    if isinstance(value, n.Method) and value.target == spread and value.args == (n.Name(name),):
+        return  # with the variable as its key, the entry would replace itself
+    is_key = spread is not None and variables.is_looked_up(var, spread)
+    is_unrelated = _is_typed_map(entries) and not variables.reads(var, literal)
     is_suspect = spread is not None and (not var.reads or _collects(variables, literal, var))
-    if is_certain or is_unrelated or is_suspect:
+    if is_key or is_unrelated or is_suspect:
+        # An untyped Map may be a record that gets a field of this name, unless it starts empty.
+        has_data = _is_typed_map(entries) or any(x.fields == {} for x in entries.options)
+        is_certain = is_key and has_data
         message = f"this key is the String \"{name}\", not the value of the variable '{name}'"
         fix = f'write `"{{{name}}}": …` for the variable, or `"{name}": …` for the word'
         edits = [Edit(key.span.start, key.span.end, f'"{{{name}}}"')] if is_certain else []

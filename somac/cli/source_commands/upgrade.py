@@ -43,7 +43,7 @@ from ..base.terminal import print_stderr, report_diagnostics
 
 Texts = dict[Path, str]
 
-_FIXED_TRAPS = ("A483", "A484", "A501", "A504", "A505", "A506", "A507", "W420")
+_FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
 _UNLOCATED = (
     'note: edition 2028 rejects JSON input such as "5" for an Int, checks dynamic values against'
     " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"

@@ -25,6 +25,7 @@ from ..python.py_expr import (
 from ..python.stage_marks import unmarked
 from .cell_operations import context_call
 from .higher_order import higher_order_call
+from .program_faults import with_own_values
 from .state import Lowering
 from .strings import markup
 
@@ -82,8 +83,9 @@ def builtin_call(
         return lowering.string_of(values[0])
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
+    callee = lowering.std_function(std_name(target.builtin), args)
     return lowering.awaited(
-        f"{lowering.std_function(std_name(target.builtin), args)}({listed})",
+        f"{with_own_values(lowering, callee, name, args)}({listed})",
         target.builtin.convention == "async",
         kind,
     )

@@ -320,7 +320,8 @@ class QueryLowering:
         if name == "sort_by":
             by_node = dict(zip(map(id, args[1:]), texts, strict=True))
             function, listed = "sort_by_keys", [f"({self._key(key, by_node)})" for key in keys]
-        text = f"std.{function}{async_suffix(waits)}({rows}, {order}, {', '.join(listed)})"
+        callee = lowering.std_function(f"{function}{async_suffix(waits)}", args)
+        text = f"{callee}({rows}, {order}, {', '.join(listed)})"
         return lowering.awaited(text, waits, kind)
 
     def _aggregated(

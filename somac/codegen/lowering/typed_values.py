@@ -23,7 +23,8 @@ def converted(ex: PyExpr, how: Conversion, handler: str, use: Use) -> PyExpr:
     function, args = how.runtime_call(handler)
     owner, _, name = function.partition(".")
     owner = "self.app.codecs" if owner == "codecs" else use(owner)
-    text = f"{owner}.{name}({', '.join([ex.text, *map(literal, args)])})"
+    callee = f"{use('std')}.miscalled({owner}.{name})" if how.always_fails else f"{owner}.{name}"
+    text = f"{callee}({', '.join([ex.text, *map(literal, args)])})"
     if how.action is Action.CONDITION:
         return PyExpr(text, k.BOOL, static="bool")
     return PyExpr(text, static="Value")

@@ -21,6 +21,7 @@ from ...frontend.catalogue.builtins import (
     Builtin,
     Items,
 )
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.expansion.wire_notes import FILE
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.annotations.wire_options import is_file
@@ -48,6 +49,8 @@ _RESULTS: dict[str, Type] = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
     "Unit": t.UNIT,
 }
+_SPREAD_COUNTS = {"map": 0, "with": 1, "without": 1, "merge": 2}
+"""For each builtin that builds a Map, how many leading arguments supply their entries."""
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
     **{
@@ -154,6 +157,8 @@ def builtin_call(
         context.signatures.responding.add(id(context.body.root))
     if call.name in ("with", "merge"):
         _drop_stale_mark(call, found)
+    if call.name in _SPREAD_COUNTS and found.kind == "Map" and context.has.own_fields:
+        return found._replace(has_data_keys=found.element.dynamic and _has_data_keys(call))
     return found
 
 
@@ -213,6 +218,21 @@ def _entries(call: Call, first: int) -> dict[str, Type] | None:
             return None
         found[name] = call.context.type(value)._replace(origin=value.span)
     return found
+
+
+def _has_data_keys(call: Call) -> bool:
+    """Return whether only a computed key can give the new Map an entry such as "len"."""
+    count = _SPREAD_COUNTS[call.name]
+    names = set() if call.name == "without" else set(map(literal_string, call.args[count::2]))
+    for position in range(count):
+        for spread in call.type(position).options:
+            if spread.kind == "Shape" and not spread.name:
+                names.update(spread.fields or ())
+            elif spread.has_data_keys:
+                continue
+            elif spread.kind != "Map" or members.may_have_any_field(spread):
+                return False
+    return names.isdisjoint(HIDDEN_FIELDS)
 
 
 def _map(call: Call) -> Type:

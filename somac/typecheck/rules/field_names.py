@@ -46,12 +46,14 @@ def note_field_name(
         builtin, rows.record, rows.wire_names, is_measure, is_enforced
     )
     if is_enforced:
+        action = Action.MEASURE if is_measure else Action.FIELD_NAME
+        context.convert_last(name, action, (builtin, rows.record, rows.wire_names))
         if (given := context.type(name)).kind in _NEVER_A_NAME:
             message = f"`{builtin}` needs the name of a field, but got {given}, so the call fails"
             fix = f"pass one of these Strings: {', '.join(rows.wire_names)}"
             context.trap(UNUSABLE_ARGUMENT, name, given, message, fix)
-        action = Action.MEASURE if is_measure else Action.FIELD_NAME
-        context.convert_last(name, action, (builtin, rows.record, rows.wire_names))
+            conversions = context.facts.last_conversions
+            conversions[id(name)] = conversions[id(name)]._replace(always_fails=True)
 
 
 def note_looked_up_name(context: BodyContext, name: n.Expr, record: Type) -> None:

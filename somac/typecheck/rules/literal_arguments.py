@@ -20,6 +20,7 @@ from .builtin_arguments import is_caught
 from .literal_parsers import COMPUTED, PARSERS, literal_problem
 
 _DAY_MS = 86_400_000
+_LOOKAROUND = re.compile(r"(?<!\\)\(\?<?[=!]")
 
 
 def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> None:
@@ -27,6 +28,14 @@ def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> N
     if not (context.has.trap_errors and name in PARSERS) or context.body.native:
         return
     values = [_value(context, argument) for argument in args]
+    match args:
+        case [_, n.Duration(ms) as amount, *_] if name in ("add_days", "add_months") and ms:
+            message = f"`{name}` takes a count, but this duration is the number {ms}"
+            _report(context, amount, message, "write the number without a unit", [])
+        case [_, n.Str() as pattern, *_] if name.startswith("regex_"):
+            sample = "".join(part if isinstance(part, str) else "…" for part in pattern.parts)
+            if _LOOKAROUND.search(sample):  # no interpolated value makes it valid
+                values[1] = sample
     if (problem := literal_problem(name, values)) is None:
         return
     position, message = problem
@@ -42,6 +51,9 @@ def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> N
 
 def check_date_shift(context: BodyContext, duration: n.Node) -> None:
     """Report `today() + 1`, in which the number is one millisecond."""
+    if _is_multiple_of_count(context, duration):
+        message = "a Date moves by whole days, but this is a number of milliseconds"
+        _report(context, duration, message, "write days with their unit, as in `7d * weeks`", [])
     amount = _value(context, duration)
     if type(amount) is not int or amount % _DAY_MS == 0:
         return
@@ -52,6 +64,18 @@ def check_date_shift(context: BodyContext, duration: n.Node) -> None:
     if re.fullmatch(r"[0-9]{1,3}", duration.span.text):
         edits.append(Edit(duration.span.end, duration.span.end, "d"))
     _report(context, duration, message, fix, edits)
+
+
+def _is_multiple_of_count(context: BodyContext, node: n.Node) -> bool:
+    """Return whether this is `7 * weeks` for an Int of a route. Other Ints may be durations."""
+    handler = context.body.handler
+    match node:
+        case n.Binary("*", n.Int(factor), n.Name(name)) | n.Binary(
+            "*", n.Name(name), n.Int(factor)
+        ):
+            params = handler.params if handler and handler.routes else ()
+            return 1 < factor < 1000 and any((x.name, x.type.name) == (name, "Int") for x in params)
+    return False
 
 
 def _report(context: BodyContext, node: n.Node, message: str, fix: str, edits: list[Edit]) -> None:

@@ -37,6 +37,18 @@ def literal_problem(name: str, values: Sequence[Any]) -> tuple[int, str] | None:
     return None
 
 
+def option_positions(name: str, count: int) -> list[int]:
+    """Return which of `count` arguments are parsed as a pattern, a zone or another option."""
+    parsers = PARSERS.get(name, {}).items()
+    return [at for at, parser in parsers if 0 < at < count and parser is not _time]
+
+
+def option_problem(name: str, count: int, position: int, text: str) -> str | None:
+    """Return the error for `text` as one of `count` arguments, if it is invalid."""
+    problem = literal_problem(name, [text if at == position else COMPUTED for at in range(count)])
+    return problem[1] if problem else None
+
+
 def _parsers(name: str, values: Sequence[Any]) -> Iterator[tuple[int, Parser]]:
     """Yield the parsers by position, including those that depend on another argument."""
     match name, values:
@@ -44,6 +56,9 @@ def _parsers(name: str, values: Sequence[Any]) -> Iterator[tuple[int, Parser]]:
             yield 0, _call(_HERE, *values[1:])
         case ("date" | "filter_by", [_, _, _]) | ("html", [_]):
             pass  # the form without a zone, an operator or a status
+        case "datetime", [str(), _]:
+            yield 0, _call(_HERE, "UTC")
+            yield 1, _zone
         case "regex_replace", [_, str(pattern), _]:
             yield from PARSERS[name].items()
             yield 2, _call("", pattern, _HERE)

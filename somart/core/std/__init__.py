@@ -133,7 +133,7 @@ from .numbers.numeric import round_ as round
 from .numbers.numeric import sum_ as sum
 from .numbers.randomness import random, shuffle, uuid
 from .part_builtins import http_get, http_post, http_request
-from .program_faults import miscalled
+from .program_faults import miscalled, with_invalid, with_setting
 from .queries import (
     Comparison,
     Junction,

@@ -14,6 +14,7 @@ _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _DATETIME = re.compile(
     rf"{_DATE.pattern}[Tt]\d\d:\d\d:\d\d(?:\.\d{{1,12}})?(?:[Zz]|[+-]\d\d:[0-5]\d)", re.ASCII
 )
+_LOCAL_TIME = re.compile(rf"{_DATE.pattern}[Tt ]\d\d:\d\d(?::\d\d(?:\.\d{{1,12}})?)?", re.ASCII)
 
 
 def parse_uuid(text: str) -> str | None:
@@ -36,6 +37,14 @@ def parse_datetime(text: str) -> str | None:
     try:
         return datetime_text(datetime.fromisoformat(text.upper()))
     except (ValueError, OverflowError):
+        return None
+
+
+def parse_local_time(text: str) -> datetime | None:
+    """Return an ISO 8601 date and time of day that has no offset, or else None."""
+    try:
+        return datetime.fromisoformat(text) if _LOCAL_TIME.fullmatch(text) else None
+    except ValueError:
         return None
 
 

@@ -95,6 +95,7 @@ def rounded(name: str, number: Decimal, places: Value, rounding: Value = None) -
     rounding = "half_up" if rounding is None else rounding
     if type(rounding) is not str or rounding not in ROUNDINGS:
         known = ", ".join(ROUNDINGS)
-        raise invalid_value(f"{name}: the rounding is one of {known}, got {excerpt(rounding)}")
+        message = f"{name}: the rounding is one of {known}, got {excerpt(rounding)}"
+        raise invalid_value(message, rounding)
     result = number.quantize(Decimal((0, (1,), -places)), ROUNDINGS[rounding], _EXACT)
     return result or result.copy_abs()

@@ -48,6 +48,23 @@ def result(text):
         ("A503", 'response(200, s, "Content Type", s)'),
         ("A503", 'http_get("https://a.test", { headers: m })'),
         ("A503", 'http_request("GET", "https://a.test", { params: m })'),
+        ("A502", 'join(users, ",")'),
+        ("A502", 'join([m[s], 1], ",")'),
+        ("A502", 'response(200, users, "Content-Type", "text/csv")'),
+        ("A502", 'let b = markup("<br>")\nlet all = "{s}{b}"\nmarkup("<p>{all}</p>")'),
+        ("A503", r'regex_replace(s, "(a)", "\\1")'),
+        ("A503", 'regex_replace(s, "a", "<$&>")'),
+        ("A503", 'regex_replace(s, "(a)", "${1}x")'),
+        ("A503", 'regex_test("^[a-z]+$", s)'),
+        ("A503", 'regex_test(s, "/a/i")'),
+        ("A503", r'split(s, "\\s+")'),
+        ("A503", 'replace(s, "[^a-z]+", "-")'),
+        ("A503", 'format_number(1, 2, "en-US")'),
+        ("A503", 'without({ user: users[0] }, "user.team")'),
+        ("A503", 'let hidden = ["taem"]\nwithout(users[0], hidden)'),
+        ("A506", "let t = 0\nfor x in xs { if x > t { let t = x\nprint(t) } }\nt"),
+        ("A508", r'regex_find_all(s, "\\w+")'),
+        ("A508", r'regex_find(s, "#(\\w+)")'),
         ("A504", "xs[len(s)] ?? 0"),
         ("A504", 's[0] ?? ""'),
         ("A505", "{ ...m, s: 1 }"),
@@ -71,6 +88,10 @@ def test_a_wrong_guess_gets_one_warning(code, body):
         'let zone = ""\nzone = s\ndate(0, zone) + 2d',
         "m[s] ?? xs.get(0) ?? 0",
         "[(), 1][0] ?? 0",
+        r'[regex_test(s, "\\w+"), regex_find(s, "<(\\w+)>"), regex_split(s, "(?:\\b)")]',
+        'regex_test(replace(s, "[name]", "."), "/static/img")',
+        "let total = sum(xs)\nreturn { ...m, total: len(xs), all: total }",
+        "let row = from_json(s)\nreturn { ...row, s: row[s] }",
         '[{ ...m, "s": 1 }, { ...m, s: len(s) }, { s: 1 }]',
         'let name = s\nprint(name)\nmap(users, u => { ...u, name: "x" })',
         "for x in xs { let x = x + 1\nprint(x) }",
@@ -94,7 +115,9 @@ def test_similar_code_that_is_right_gets_none(body):
         ("users[3]?.name", None),
         ("{ ...m, s: (m[s] ?? 0) + 1 }", {"(": 1}),
         ("let t = 0\nfor x in xs { let t = t + x }\nt", 3),
-        ('let page = markup("<p>")\nuppercase(page)', "<P>"),
+        ("date(2028, 1, 3) - date(2028, 1, 1) > 7", False),
+        ("let c = {}\nfor x in xs { c = { ...c, x: (c[x] ?? 0) + 1 } }\nc", {"1": 1, "2": 1}),
+        ("xs[5] == ()", True),
     ],
 )
 def test_the_fix_gives_the_intended_value(body, expected):
@@ -102,6 +125,19 @@ def test_the_fix_gives_the_intended_value(body, expected):
     fixed = apply_edits(PROGRAM % body, warning.edits)
     assert diagnostics(fixed) == []
     assert result(fixed) == expected
+
+
+@pytest.mark.parametrize(
+    ("code", "body"),
+    [
+        ("A501", 'let page = markup("<p>")\nuppercase(page)'),
+        ("A504", 'users[5].name ?? "x"'),
+        ("A504", "xs[-2] ?? 0"),
+        ("A505", "let row = from_json(s)\nreturn { ...row, s: row[s] ?? 0 }"),
+    ],
+)
+def test_an_uncertain_fix_has_no_edit(code, body):
+    assert [(d.code, d.edits) for d in diagnostics(PROGRAM % body)] == [(code, ())]
 
 
 def test_the_fix_makes_a_failed_write_fail(tmp_path):
@@ -133,6 +169,9 @@ def test_a_file_as_a_response_gets_a_warning(body, is_fixed):
         ("let pattern = %s\nregex_split(s, pattern)", '"["', "s"),
         ("format_time(0, %s)", "ZONE", "s"),
         ('parse_time("1", "UTC", %s)', '"%-d"', "s"),
+        ('format_time(0, if s == "" { "UTC" } else { %s })', "ZONE", "s"),
+        ("regex_test(s, %s)", '"(?={s})"', '"a{s}"'),
+        ("add_days(today(), %s)", "2d", "len(s) * 9999999"),
         ("date(%s)", '"01.02.2028"', "s"),
         ("today() - %s", "1", "len(s)"),
         ("decimal(1, 2, %s)", '"nearest"', "s"),
@@ -147,6 +186,32 @@ def test_an_invalid_literal_is_a_500_and_an_invalid_input_a_422(call, literal, c
         with pytest.raises(SomaError) as failure:
             result(text)
         assert error_status(failure.value) == status
+
+
+@pytest.mark.parametrize(
+    ("body", "status"),
+    [
+        ('_day(0, "Berlin")', 500),
+        ("_day(0, BAD)", 500),
+        ("_day(s, GOOD)", 422),
+        ("[_day(0, GOOD), _day(0, s)]", 422),
+        ('date(0, absent ?? "Berlin")', 500),
+        ('date(0, s ?? "Berlin")', 422),
+        ("today() + 7 * n", 500),
+        ('distinct([{ a: 1 }], ["a"])', 500),
+        ('sort_by([{ a: 1 }], "a", true)', 500),
+    ],
+)
+def test_the_status_blames_whoever_chose_the_rejected_value(body, status):
+    text = f"""setting BAD: String = "Berlin"
+    setting GOOD: String = "UTC"
+    cell A {{
+        on _day(at: Any, zone: String) {{ date(at, zone) }}
+        on f(s: String, n: Int, absent: String?) [GET "/"] {{ {body} }}
+    }}"""
+    with pytest.raises(SomaError, match=r"date:|Date|distinct|sort_by") as failure:
+        App(compile_text(text)).call("A", "f", ["Paris", 2, None])
+    assert error_status(failure.value) == status
 
 
 def test_each_pattern_format_zone_and_option_has_a_parser():

@@ -48,7 +48,8 @@ class _Search:
             reason = error.args[0].decode(errors="replace")
             if _UNSUPPORTED.search(pattern):
                 reason += " (lookaround and backreferences are not supported)"
-            raise invalid_value(f"{name}: invalid pattern {excerpt(pattern)}: {reason}") from None
+            message = f"{name}: invalid pattern {excerpt(pattern)}: {reason}"
+            raise invalid_value(message, pattern) from None
         self._steps = size * len(self.subject)
         if self._steps > limits.REGEX_STEPS:
             most = limits.REGEX_STEPS // size

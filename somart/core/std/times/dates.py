@@ -9,7 +9,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 
 from ...errors import invalid_value
 from ...model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
-from ...values.dates import datetime_text, parse_date, parse_datetime, parse_uuid
+from ...values.dates import datetime_text, parse_date, parse_datetime, parse_local_time, parse_uuid
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .clock import now_ms
@@ -37,8 +37,10 @@ def date_(value: Value, *more: Value) -> str:
 
 
 def datetime_(value: Value, zone: Value = None, *_: Value) -> str:
-    """Return a DateTime for Unix milliseconds, RFC 3339 text, or the start of a Date in `zone`."""
+    """Return a DateTime for Unix milliseconds, RFC 3339 text, or a Date or local time in `zone`."""
     with _in_range("datetime"):
+        if zone is not None and type(value) is str and (local := parse_local_time(value)):
+            return datetime_text(instant_of(local, time_zone("datetime", zone)))
         return datetime_text(_local("datetime", value, zone))
 
 
@@ -116,7 +118,7 @@ def time_zone(name: str, zone: Value) -> tzinfo:
     try:
         return UTC if zone is None else zone_of(zone if type(zone) is str else excerpt(zone))
     except UnknownZone as unknown:
-        raise invalid_value(f"{name}: {unknown}") from None
+        raise invalid_value(f"{name}: {unknown}", zone) from None
 
 
 def _whole(name: str, value: Value) -> int:

@@ -61,4 +61,4 @@ def _arguments(args: tuple[Value, ...], call: str) -> tuple[Value, tzinfo, str]:
     try:
         return first, UTC if zone is None else zone_of(zone), pattern or ""
     except UnknownZone as unknown:
-        raise invalid_value(str(unknown)) from None
+        raise invalid_value(str(unknown), zone) from None
