@@ -19,7 +19,7 @@ from .manual import FENCE, Section, pages, section_at, sections_of, whole_page
 _SEARCHED_FOLDERS = ("reference/", "handbook/", "recipes/")
 _SUMMARIES = ("annotations", "benchmarks", "builtins", "cheat-sheet", "diagnostics", "limitations")
 """The pages that mention most names, and describe none of them."""
-_SYNONYMS = {"timezone": "dates#time-zones", "mail": "email"}
+_SYNONYMS = {"debugger": "debug", "timezone": "dates#time-zones", "mail": "email#sending-email"}
 _SYNONYMS |= dict.fromkeys(("keys", "entries"), "language#record-literals-and-indexing")
 _CODE = re.compile(r"`([^`\n]+)`")
 _NAME_CELL = re.compile(r"^\| ((?:`[^`\n]+`(?:, | or | and | / )?)+) \|", re.MULTILINE)
