@@ -27,6 +27,7 @@ RESULTS = {
     ],
     'without(reduce(["values", "a"], {}, (m, w) => { ...m, "{w}": 7 }), "a").values': [7],
     'let row = { size: 9 }\nfor w in ["a"] { row = { ...row, "{w}": 7 } }\nrow.size': 9,
+    'let row = {}\nfor w in ["size"] { row = { ...row, "{w}": 7 } }\nrow.size': 7,
     'to_csv([{ a: "-1,250.00", b: "-1,250+A1" }], ";")': "a;b\n-1,250.00;'-1,250+A1\n",
     'datetime("2028-07-01T10:00:00", "Europe/Berlin")': "2028-07-01T08:00:00.000Z",
     '[split("a=b=c", "=", 2), split("a", "=", 2)]': [["a", "b=c"], ["a"]],
