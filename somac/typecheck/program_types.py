@@ -253,10 +253,7 @@ class ProgramTypes:
             return "entry"
         if node.name == "size" and has_byte_size(self.declarations, owner):
             return "either"  # which gives the size of a file in bytes
-        # Released programs read `config.size` from a Map that they have built with computed keys.
-        is_usual_field = node.name in ("size", "length")
-        records = (option for option in owner.options if is_usual_field or not option.has_data_keys)
-        return "either" if any(map(may_have_any_field, records)) else "property"
+        return "either" if may_have_any_field(owner) else "property"
 
     def is_used_untested(self, lookup: n.Node) -> bool:
         """Return whether the `()` of a failed lookup may reach a use that needs a value."""

@@ -18,7 +18,7 @@ from .findings import BuiltinUse, builtin_uses, insert, trap
 
 _LOOKS_LIKE_REGEX = re.compile(r"\\[sdwSDW][+*]|^\\[sdwSDW]$|\[\^?(a-z|A-Z|0-9)|\[.+\]\+$|^\^.+\$$")
 _IN_SLASHES = re.compile(r"/[^/]+/(i|g|gi|ig|gm)|/\^.*/[a-z]*")
-_ASCII_WORDS = re.compile(r"\\[wW]|(?<!\(\?:)\\b")
+_ASCII_WORDS = re.compile(r"\\[wW]")
 _WORD_AT_EDGE = re.compile(r"^\(*(\\b|\[?\\w)|(\\b|\\w[^\]()]*\]|\\w)[+*)]*$")
 _FOREIGN_GROUP = re.compile(r"\\[1-9]|\\g<|(?<!\$)\$&")
 _INTERPOLATED_GROUP = re.compile(r"(?<!\$)\$\{[0-9]\}\w")
@@ -95,12 +95,12 @@ def _ascii_words(use: BuiltinUse) -> Iterator[Diagnostic]:
         return
     pattern = _text(use, 1).replace("\\\\", "/")  # an escaped backslash begins no class
     # Between delimiters, a word is found whole or not at all, as by a test.
-    if use.name == "regex_find" and not _WORD_AT_EDGE.search(pattern):
+    if r"\W" not in pattern and r"[^" not in pattern and not _WORD_AT_EDGE.search(pattern):
         return
     if escape := _ASCII_WORDS.search(pattern):
         message = f'`{escape[0]}` knows only ASCII letters, so the word "café" ends after "caf"'
         opening = "[^" if escape[0] == r"\W" else "["
-        explicit = r"(?:\b)" if escape[0] == r"\b" else f"{opening}0-9A-Za-z_]"
+        explicit = f"{opening}0-9A-Za-z_]"
         fix = rf"match `{opening}\pL\pM\pN_]` for words of any language, or `{explicit}` for ASCII"
         yield trap("A508", message, use.args[1], fix)
 

@@ -1,4 +1,4 @@
-"""Names that appear to mean a variable and do not: a key of a Map, and a second `let`."""
+"""Names that do not mean what they appear to: a Map's key or property, and a second `let`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from functools import cached_property
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.scopes import Var
 from ...typecheck.model import ANY, Type
 from ..context import CheckContext
@@ -24,6 +26,8 @@ def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node in context.resolution.nodes(body):
         if type(node) is n.Let and names[node.name] > 1:
             yield from _shadowing_let(variables, node)
+        elif type(node) is n.Field and node.name in HIDDEN_FIELDS:
+            yield from _property_or_entry(context, variables, node)
         elif type(node) is n.Call and node.name in ("map", "with"):
             first = 1 if node.name == "with" else 0
             for key, value in zip(node.args[first::2], node.args[first + 1 :: 2], strict=False):
@@ -143,6 +147,33 @@ def _literal_key(
         fix = f'write `"{{{name}}}": …` for the variable, or `"{name}": …` for the word'
         edits = [Edit(key.span.start, key.span.end, f'"{{{name}}}"')] if is_certain else []
         yield trap("A505", message, key, fix, *edits)
+
+
+def _property_or_entry(
+    context: CheckContext, variables: _Variables, read: n.Field
+) -> Iterator[Diagnostic]:
+    """Report `counts.keys` of an untyped Map, to which data can add the key "keys"."""
+    if context.types.field_access(read) != "either":
+        return
+    is_inferred = any(option.has_data_keys for option in context.types.of(read.target).options)
+    if is_inferred or _gets_computed_key(variables, read.target):
+        name = read.name
+        message = f'a computed key of this Map may be "{name}", and `.{name}` is then its value'
+        fix = f'give the Map a type such as `Map<String, Any>`, or read the entry with `["{name}"]`'
+        yield trap("A509", message, read, fix)
+
+
+def _gets_computed_key(variables: _Variables, entries: n.Node) -> bool:
+    """Return whether the body has `entries = { ...entries, "{key}": … }`."""
+    var = variables.scopes.var(entries)
+    if var is None or var.writes < 2:
+        return False
+    for node in walk(variables.root):
+        match node:
+            case n.Assign(value=n.Call("with", args)) if variables.scopes.var(node) is var:
+                if None in map(literal_string, args[1::2]):
+                    return True
+    return False
 
 
 def _is_typed_map(entries: Type) -> bool:

@@ -21,13 +21,13 @@ RESULTS = {
     "min([date(2028, 2, 1), date(2028, 1, 9)])": "2028-01-09",
     "_most()": 3,
     'regex_replace("a", "(a)", "${{1}}x")': "ax",
-    'let m = {}\nfor w in ["keys", "len"] { m = { ...m, "{w}": 7 } }\n(m.keys, m.len)': [
+    "let m: Map<String, Any> = {}\n"
+    'for w in ["keys", "len"] { m = { ...m, "{w}": 7 } }\n(m.keys, m.len)': [
         ["keys", "len"],
         2,
     ],
-    'without(reduce(["values", "a"], {}, (m, w) => { ...m, "{w}": 7 }), "a").values': [7],
     'let row = { size: 9 }\nfor w in ["a"] { row = { ...row, "{w}": 7 } }\nrow.size': 9,
-    'let row = {}\nfor w in ["size"] { row = { ...row, "{w}": 7 } }\nrow.size': 7,
+    'let row = {}\nfor w in ["size"] { row = { ...row, "{w}": 7 } }\nrow["size"]': 7,
     'to_csv([{ a: "-1,250.00", b: "-1,250+A1" }], ";")': "a;b\n-1,250.00;'-1,250+A1\n",
     'datetime("2028-07-01T10:00:00", "Europe/Berlin")': "2028-07-01T08:00:00.000Z",
     '[split("a=b=c", "=", 2), split("a", "=", 2)]': [["a", "b=c"], ["a"]],
