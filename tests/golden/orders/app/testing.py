@@ -1,5 +1,7 @@
 """Fixtures for orders: `pytest_plugins = ["app.testing"]` in conftest.py."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from pathlib import Path
 
