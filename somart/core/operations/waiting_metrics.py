@@ -45,7 +45,8 @@ def job_metrics(app: App, hints: Reader) -> Iterator[MetricFamily]:
     retried = Counter(dict.fromkeys(due, 0))
     for outbox in app.outboxes.values():
         rows = (entry.value for _, entry in failed_jobs(hints, outbox, stopped=False).rows)
-        retried.update(HandlerName(row["cell"], row["handler"]) for row in rows)
+        own_failures = (row for row in rows if not row.get("endpoint_failed"))
+        retried.update(HandlerName(row["cell"], row["handler"]) for row in own_failures)
     yield _by_handler("soma_retried_jobs", "Jobs that have failed and will be retried.", retried)
     yield from _parked_runs(app, hints)
 

@@ -5,6 +5,7 @@ The dashboard and the metrics both read it here, so that they agree.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from time import perf_counter
@@ -16,7 +17,16 @@ from ...executor.operator_actions import QUEUE
 from ...executor.workflow_jobs import pause_switch
 from ...model.step_labels import handler_label
 from ...storage.interface import KeyRange, Reader, TableHandle
-from ...txn.outbox.job_outbox import ATTEMPT, RETRY, Job, decode_job, due_jobs, ledger_key
+from ...txn.outbox.job_outbox import (
+    ATTEMPT,
+    CALL,
+    RETRY,
+    Job,
+    decode_job,
+    due_jobs,
+    failed_jobs,
+    ledger_key,
+)
 from ...txn.outbox.ledger_records import RATE, limit_row
 from ...txn.outcomes.call_metrics import HandlerName, to_wall
 
@@ -29,7 +39,7 @@ CALL_KINDS = ("request", "job", "timer")
 
 @dataclass
 class DueJobs:
-    """The jobs of one handler whose time has come. `oldest` is when the first waiting one's did."""
+    """The jobs of one handler whose time has come. `oldest` is when the first late one's did."""
 
     waiting: int = 0
     running: int = 0
@@ -76,10 +86,14 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
     before = app.engine.clock() // 2_000 * 2_000
     for owner, outbox in app.outboxes.items():
         rows = due_jobs(hints, outbox, before)
-        running = _ledger_keys(app, hints, outbox, ATTEMPT) if rows else set()
-        retried = _ledger_keys(app, hints, outbox, RETRY) if rows else set()
-        for key, entry in rows:
-            job = decode_job(entry.value)
+        if not rows:
+            continue
+        attempts = _ledger_keys(app, hints, outbox, ATTEMPT)
+        retried = _ledger_keys(app, hints, outbox, RETRY)
+        stored = {key: decode_job(entry.value) for key, entry in rows}
+        running = {key for key in stored if ledger_key(ATTEMPT, outbox, key) in attempts}
+        busy_keys = _busy_keys(hints, outbox, [stored[key] for key in running])
+        for key, job in stored.items():
             name = HandlerName(job.cell, job.handler)
             if name not in handlers:
                 is_paused = app.operator_actions.is_paused(
@@ -87,13 +101,28 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
                 )
                 handlers[name] = DueJobs(is_paused=is_paused)
             jobs = handlers[name]
-            if ledger_key(ATTEMPT, outbox, key) in running:
+            if key in running:
                 jobs.running += 1
             elif ledger_key(RETRY, outbox, key) not in retried:  # its due time is in that row
-                due = int(max(job.due, job.made, _allowed_by_rate(app, hints, outbox, job)))
                 jobs.waiting += 1
+                is_behind_own_key = job.is_limited and job.by != job.queue and job.by in busy_keys
+                if is_behind_own_key or (job.endpoint_failed and job.stage == CALL):
+                    continue
+                due = int(max(job.due, job.made, _allowed_by_rate(app, hints, outbox, job)))
                 jobs.oldest = due if jobs.oldest is None else min(due, jobs.oldest)
     return handlers
+
+
+def _busy_keys(hints: Reader, outbox: TableHandle, running: list[Job]) -> set[str]:
+    """Return the concurrency keys whose jobs wait for each other, and not for the service."""
+    limited = [job for job in running if job.is_limited and job.policy.at_once]
+    counts = Counter(job.by for job in limited)
+    full_keys = {job.by for job in limited if counts[job.by] >= job.policy.at_once}
+    # The key of a failing endpoint is also busy in the moment between two attempts.
+    failed = (
+        decode_job(entry.value) for _, entry in failed_jobs(hints, outbox, stopped=False).rows
+    )
+    return full_keys | {job.by for job in failed if job.endpoint_failed}
 
 
 def _allowed_by_rate(app: App, hints: Reader, outbox: TableHandle, job: Job) -> int:
