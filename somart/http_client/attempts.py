@@ -45,10 +45,11 @@ def interruptible() -> Iterator[None]:
         attempt.on_stop.remove(attempt.scope.cancel)
 
 
-def note_endpoint(has_failed: bool) -> None:
-    """Tell the attempt whether a failure from now on is that of an untrusted URL."""
+def note_endpoint(has_failed: bool, was_redirected: bool = False) -> None:
+    """Tell the attempt whether a failure from now on is due to an untrusted URL or a redirect."""
     if (attempt := ATTEMPT.get()) is not None:
         attempt.endpoint_failed = has_failed
+        attempt.was_redirected = was_redirected
 
 
 def note_status(status: int, headers: Mapping[str, str]) -> None:

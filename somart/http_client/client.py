@@ -135,7 +135,10 @@ async def send(request: ClientRequest) -> ClientResponse:
             raise HTTPFailure(Cause.TIMEOUT, f"no answer within {timeout_ms} ms") from None
         except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
             raise _failure(error) from None
-    note_endpoint(has_failed=request.is_untrusted and response.status >= 300)
+    note_endpoint(
+        has_failed=request.is_untrusted and response.status >= 300,
+        was_redirected=response.is_undelivered,
+    )
     return response
 
 

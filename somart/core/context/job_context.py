@@ -42,6 +42,7 @@ class Attempt:
     * `effects`: what it may have changed outside the program.
     * `endpoint_failed`: its last request had an untrusted URL, and has not succeeded. If the
       attempt fails now, that says nothing about the health of the service.
+    * `was_redirected`: its last request got a redirect in place of a delivery.
     """
 
     def __init__(self, key: str, number: int, seconds: float = math.inf) -> None:
@@ -58,6 +59,7 @@ class Attempt:
         self.compute_seconds = math.inf
         self.effects = ExternalEffects()
         self.endpoint_failed = False
+        self.was_redirected = False
         self._holds: list[trio.Event] = []
         self._propagated: object = None
 

@@ -160,7 +160,9 @@ class RunningJob:
         is_atomic = not (found and found[0].steps)
         is_rejected = is_atomic and self._transaction.effects.is_rejected(why)
         job = job.attempted(is_rejected, self._transaction.endpoint_failed)
-        await self._store(self._after_failure(job, why, retry_after))
+        await self._store(
+            self._after_failure(job, why, retry_after, self._transaction.was_redirected)
+        )
 
     async def _conversion_problem(self, job: Job) -> str:
         """Return why a migration cannot convert the arguments of a job, or ""."""
@@ -234,7 +236,7 @@ class RunningJob:
                 self._error = self._error_for(late)
                 with attempt.running():  # which knows what it was waiting for
                     self._app.call_metrics.count(cause, self._error)
-        return self._after_failure(job, why, attempt.retry_after)
+        return self._after_failure(job, why, attempt.retry_after, attempt.was_redirected)
 
     async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
         """Return the arguments of a job before any transaction of its own. Raises SomaError."""
@@ -273,9 +275,12 @@ class RunningJob:
         error.status = declined_status(why)
         return error
 
-    def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
+    def _after_failure(
+        self, job: Job, why: Mapping[str, Value], retry_after: int = 0, was_redirected: bool = False
+    ) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
-        after = job.failed(why, now, draw, _has_failure_handler(self._app, job), retry_after)
+        has_callback = _has_failure_handler(self._app, job)
+        after = job.failed(why, now, draw, has_callback, retry_after, was_redirected)
         _report(self._app, self.outbox, job, after)
         error, self._error = self._error or self._error_for(why), None
         is_last = after.is_dead or after.stage != job.stage

@@ -5,8 +5,11 @@ from __future__ import annotations
 import ssl
 import subprocess
 from ipaddress import ip_address
+from unittest.mock import patch
 
 import pytest
+import trio
+import trio.testing
 
 from somart import SomaError, std
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -201,3 +204,51 @@ def test_only_the_services_own_failures_degrade_it(internet, job, path, is_untru
         assert (state["verdict"]["word"], bool(state["attention"])) == (verdict, True)
         if job != "reports":  # a failing callback is no queue
             assert bool(failing_work(app)) == (verdict == "Degraded")
+
+
+def hooks_app(job, options):
+    text = HOOKS.replace("JOB", job).replace("tries 1, timeout TIMEOUT", options)
+    return App(compile_text(text), StandaloneEngine())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("job", ["returns", "inside", "raises"])
+@pytest.mark.parametrize("tries", ["forever", "5"])
+def test_a_redirected_post_is_not_repeated(internet, job, tries):
+    with hooks_app(job, f"tries {tries}") as app:
+        app.call("Hooks", "begin", ["http://a.test/302?/204", False])
+        internet.run(JobDispatcher(app, lambda _: None).run_due_jobs)
+        [jobs] = [item for item in state_of(app, {}, None)["attention"] if item["kind"] == "call"]
+    assert (jobs["stopped"], jobs["count"], len(internet.requests)) == (True, 30, 30)
+
+
+def verdict_after_an_hour(app):
+    with patch.object(app.engine, "clock", return_value=app.engine.clock() + 3_600_000):
+        return state_of(app, {}, None)["verdict"]["word"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("limit", "verdict"), [("by url", "Healthy"), ("at_once 1", "Degraded")])
+def test_jobs_behind_their_own_key_are_not_overdue(internet, limit, verdict):
+    async def verdict_during_request():
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(JobDispatcher(app, lambda _: None).run_due_jobs)
+            while not internet.requests:
+                await trio.testing.wait_all_tasks_blocked()
+            nursery.cancel_scope.cancel()
+            return verdict_after_an_hour(app)
+
+    with hooks_app("returns", limit) as app:
+        app.call("Hooks", "begin", ["http://a.test/hang", True])
+        assert verdict_after_an_hour(app) == "Degraded"  # no node runs any
+        assert internet.run(verdict_during_request) == verdict
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("is_untrusted", "verdict"), [(True, "Healthy"), (False, "Degraded")])
+def test_jobs_for_a_failing_endpoint_are_not_overdue(internet, is_untrusted, verdict):
+    with hooks_app("returns", "by url, pause 5min..5min") as app:
+        app.call("Hooks", "begin", ["http://a.test/503", is_untrusted])
+        internet.run(JobDispatcher(app, lambda _: None).run_due_jobs)
+        app.call("Hooks", "begin", ["http://a.test/503", is_untrusted])
+        assert verdict_after_an_hour(app) == verdict

@@ -241,6 +241,7 @@ class Job:
         draw: float,
         has_callback: bool,
         retry_after: int = 0,
+        was_redirected: bool = False,
     ) -> Job:
         """Return the job after a failed attempt. `why` is a Map with an `error`.
 
@@ -251,6 +252,10 @@ class Job:
         is_final = self._is_last_attempt or (self.policy.tries and why.get("retry") is False)
         if is_final or self.is_cancelled:
             return self._given_up(why, now, has_callback)
+        if was_redirected and why.get("retry") is not True:
+            # The server may have acted, so each retry could repeat the effect. With `tries forever`
+            # the program expects no failure, and an operator decides.
+            return self._given_up(why, now, has_callback and self.policy.tries > 0)
         error, backoff = public_error(why), self.policy.pause(self.tried + 1, draw)
         chosen: Value = why.get("retry_in")
         if type(chosen) in (int, float) and chosen >= 0:
