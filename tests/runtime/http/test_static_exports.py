@@ -20,6 +20,9 @@ LAYOUTS = {
     "folders": "index.html 404.html about/index.html",
     "only a home page": "index.html 404.html _next/static/a.js",
     "only a fallback": "200.html",
+    "optional": "index.html shop/[[...s]].html a/[...rest].html",
+    "verified": "index.html 404.html google1234.html",
+    "sveltekit app": "index.html 404.html _app/immutable/a.js",
     "single page": "index.html 404.html",
 }
 
@@ -61,6 +64,11 @@ def received(response, headers=None):
         ("folders", "/nope", 404, "404.html"),
         ("only a home page", "/nope", 404, "404.html"),
         ("only a fallback", "/", 200, "200.html"),
+        ("optional", "/shop", 200, "shop/[[...s]].html"),
+        ("optional", "/shop/a/b", 200, "shop/[[...s]].html"),
+        ("optional", "/a", 200, "index.html"),
+        ("verified", "/notes/7", 200, "index.html"),
+        ("sveltekit app", "/notes/7", 200, "index.html"),
         ("single page", "/notes/7", 200, "index.html"),
     ],
 )
@@ -97,3 +105,9 @@ def test_an_etag_depends_only_on_the_content(tmp_path):
 
     assert etags("a", "old", 1) == etags("b", "old", 2)
     assert etags("c", "old", 1).isdisjoint(etags("d", "new", 1))
+
+
+def test_an_app_with_further_pages_keeps_its_deep_links(tmp_path):
+    frontend = export(tmp_path, "folders")
+    (tmp_path / "index.html").write_text('<script src="/app.js"></script>')
+    assert received(frontend.respond(navigation("/notes/7"))).status_code == 200

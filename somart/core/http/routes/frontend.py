@@ -6,6 +6,7 @@ import os
 import re
 import string
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -28,7 +29,8 @@ INDEX = "index.html"
 _SHELL = "200.html"
 """The page that renders any path in the browser, where `index.html` is only the home page."""
 _NOT_FOUND = "404.html"
-_HASHED_FOLDERS = ("_next/static/", "_app/immutable/")
+_NEXT_FOLDER = "_next/static/"
+_HASHED_FOLDERS = (_NEXT_FOLDER, "_app/immutable/")
 """Next.js and SvelteKit give each file in these a new path when its content changes."""
 _IMMUTABLE = "public, max-age=31536000, immutable"
 _COMPRESSIBLE = re.compile(r"^text/|javascript|json|xml|wasm|font/[ot]tf")
@@ -87,14 +89,18 @@ class Frontend:
     def _dynamic_page(self, folder: str, segments: list[str]) -> ServedFile | None:
         """Return a page that Next.js has exported for many paths, such as `posts/[id].html`."""
         if not segments:
-            return self._files.find(f"{folder[:-1]}.html") or self._files.find(folder + INDEX)
+            page = self._files.find(f"{folder[:-1]}.html") or self._files.find(folder + INDEX)
+            if page:
+                return page
         try:
-            stems = {name.removesuffix(".html") for name in os.listdir(self._root / folder)}
+            stems = {name.removesuffix(".html") for name in os.listdir(self._root / folder)} - {""}
         except OSError:
             return None
-        matching = [stem for stem in stems if stem == segments[0] or stem.startswith("[")]
+        literal = segments[0] if segments else ""
+        wildcard = "[" if literal else "[[..."  # only `[[...rest]]` matches no segment
+        matching = [stem for stem in stems if stem == literal or stem.startswith(wildcard)]
         # A literal segment takes precedence over `[id]`, and that over `[...rest]`.
-        for stem in sorted(matching, key=lambda stem: (stem != segments[0], "..." in stem, stem)):
+        for stem in sorted(matching, key=lambda stem: (stem != literal, "..." in stem, stem)):
             rest = [] if "[..." in stem else segments[1:]
             if page := self._dynamic_page(f"{folder}{stem}/", rest):
                 return page
@@ -102,10 +108,15 @@ class Frontend:
 
     def _has_file_per_page(self) -> bool:
         """Return whether this is an exported site. A single-page app may have a 404.html too."""
-        if any((self._root / folder).is_dir() for folder in _HASHED_FOLDERS):
+        if (self._root / _NEXT_FOLDER).is_dir():
             return True
+        index = self._root / INDEX
+        with suppress(OSError):
+            if b"<script" in index.read_bytes().lower():  # which may render any path
+                return False
         pages = chain(self._root.glob("*.html"), self._root.glob(f"*/{INDEX}"))
-        return any(page not in (self._root / INDEX, self._root / _NOT_FOUND) for page in pages)
+        # Error pages and proofs of ownership have digits: 404.html, google1f2e.html.
+        return any(page != index and not re.search(r"\d", page.name) for page in pages)
 
     def _may_be_page(self, name: str) -> bool:
         segments = name.split("/")
