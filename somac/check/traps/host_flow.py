@@ -44,6 +44,8 @@ class HostFlow:
         params = body.handler.params if body.handler else ()
         types = [param.type.name for param in params if param.name == name]
         is_text = any(kind in _TEXT_TYPES or kind in program.records for kind in types)
+        variants = (variant for kind in types for variant in program.sums.get(kind, {}).values())
+        is_text = is_text or any(variant.shape != "unit" for variant in variants)
         return is_text and any(body.root is other.root for other in client_handlers(program))
 
     def _sources(self, body: Body, node: n.Node) -> Iterator[tuple[Body, n.Node]]:
@@ -73,6 +75,8 @@ class HostFlow:
         match node:
             case n.Str() | n.Binary(op="+"):
                 return self._leading_holes(body, node)
+            case n.Call() if self.joined_parts(node):
+                return self._leading_holes(body, node)
             case n.Field(name="user" | "ip" | "url", target=n.Name(name)) if name in requests:
                 return []
             case n.Field() | n.Method():
@@ -100,8 +104,31 @@ class HostFlow:
                 prefix += part
             else:
                 holes.append(part)
+                if not prefix and isinstance(part, n.Name) and self._ends_after_host(body, part):
+                    break
                 prefix += "x"
         return holes
+
+    def _ends_after_host(self, body: Body, variable: n.Name) -> bool:
+        """Return whether nothing that is appended to a local variable can change its host."""
+        if variable.name in body.params:
+            return False
+        values = (list(self._pieces(*value)) for value in self.assigned(body, variable.name))
+        beginnings = [
+            "".join(piece if isinstance(piece, str) else "x" for piece in pieces)
+            for pieces in values
+            if pieces[:1] != [variable]  # `url = url + query` keeps the beginning
+        ]
+        return bool(beginnings) and all(map(_FIXES_HOST.match, beginnings))
+
+    def joined_parts(self, node: n.Node) -> list[n.Node]:
+        """Return the strings that a call of `concat` or `join` puts together, if they are known."""
+        match node:
+            case n.Call("concat", parts) if self._context.types.of(node).kind == "String":
+                return list(parts)
+            case n.Call("join", (n.ListLit(items), separator)):
+                return [part for item in items for part in (separator, item)][1:]
+        return []
 
     def _pieces(self, body: Body, text: n.Node) -> Iterator[str | n.Node]:
         """Yield the literal text and the values that make up a string, in order."""
@@ -116,6 +143,9 @@ class HostFlow:
             case n.Binary("+", left, right):
                 yield from self._pieces(body, left)
                 yield from self._pieces(body, right)
+            case n.Call() if operands := self.joined_parts(text):
+                for operand in operands:
+                    yield from self._pieces(body, operand)
             case n.Call(SETTING.name, (n.Str(name), *_)):
                 # Its default shows whether a setting ends in a host or in a path.
                 default = settings[name].field.default if name in settings else None

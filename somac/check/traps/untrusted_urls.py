@@ -86,6 +86,9 @@ class _UrlFlow:
 
     def _sources(self, body: Body, node: n.Node, field: str | None) -> list[_Source]:
         if operation := self._context.effects.at(body, node):
+            if (position := _URL_POSITIONS.get(operation.name)) is not None:
+                # Whoever chooses the host also chooses the response.
+                return [_Source(body, url) for url in operation.args[position : position + 1]]
             return list(self._stored(operation, field))
         if isinstance(node, n.Name):
             return [_Source(*value, field) for value in self._values(body, node.name)]
@@ -108,7 +111,7 @@ class _UrlFlow:
                 return args[1::2]
             case n.Call("with", args):
                 return args[::2]
-            case n.Call(name, args):
+            case n.Call(name, args) if not self._hosts.joined_parts(node):
                 is_string = self._context.types.of(node).kind == "String"
                 return args if name in _COMBINING and not is_string else args[:1]
         return self._hosts.leading_parts(body, node)

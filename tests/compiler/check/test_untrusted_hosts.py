@@ -12,12 +12,13 @@ setting API: String = "https://api.example"
 setting ITEMS: String = "https://api.example/items/"
 type Url = String [max_length(200)]
 cell type Hook { url: String, name: String }
+cell type Target { variants { Web { url: String }, Off } }
 cell A {
     memory {
         hooks: Map<Int, Hook> [persistent]
         urls: Map<String, String> [persistent]
     }
-    on add(req: Request, text: Url, hook: Hook, id: Int) [POST "/"] { BODY }
+    on add(req: Request, text: Url, hook: Hook, id: Int, target: Target) [POST "/"] { BODY }
     on send(url: String) [outside] { http_request("POST", url, { json: 1 }) }
     on stored(id: Int) -> Hook { hooks[id] ?? fail(404, "no hook") }
     on options() { { untrusted: true } }
@@ -29,6 +30,13 @@ cell A {
 }
 """
 REPORTED = [
+    "later send(match target { Web { url } -> url, Off -> API })",
+    'later send(concat("https://", text))',
+    'later send(join(["https:/", text], "/"))',
+    'let url = "https://"; url = url + text; later send(url)',
+    'let url = "https://{text}/"; later send(url + "a")',
+    'let url = ITEMS; if id > 1 { url = "" }; later send(url + text)',
+    'later send(http_request("GET", text, { untrusted: true }).body.image)',
     "http_get(text)",
     'http_request("GET", req.query.url, { headers: { name: "untrusted" } })',
     "later send(trim(hook.url))",
@@ -45,6 +53,10 @@ REPORTED = [
     'urls.set(text, "a"); for url in urls.keys { later send(url) }',
 ]
 SILENT = [
+    'let base = "https://api.example/u/"; later send(base + text)',
+    'let url = "{API}/?a=1"; url = url + "&q={text}"; later send(url)',
+    'later send(join([API, "users", text], "/"))',
+    'later send(http_request("GET", ITEMS + text).body.next)',
     'http_request("GET", text, { untrusted: true })',
     'let given = { untrusted: false }; http_request("GET", text, given)',
     'http_request("GET", text, { ...options(), timeout: 1s })',
