@@ -21,6 +21,8 @@ from ...frontend.text_edits import Edit
 from ...resolve.access.audiences import is_public_slot
 from ...resolve.access.policies import is_protected, policies_of
 from ...resolve.access.tenants import Tenant, tenant_of
+from ...resolve.code.bodies import Body
+from ...resolve.code.jobs import job_calls
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ..context import CheckContext, warning
 
@@ -33,8 +35,10 @@ def check_tenant(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _role_errors(context, tenant)
         yield from _open_grants(context, tenant)
         yield from (_unmarked_slot(*unmarked) for unmarked in unmarked_slots(context.program))
+        inherited: list[Diagnostic] = []
         if _may_reuse_keys(context, tenant.slot):
-            yield from _orphaned_slots(context.program, tenant)
+            inherited += _orphaned_slots(context.program, tenant)
+        yield from inherited or _unerased_slots(context, tenant)  # both ask for a cascade
 
 
 def without_tenant_handlers(program: Program, diagnostic: Diagnostic) -> Diagnostic:
@@ -96,19 +100,67 @@ def _orphaned_slots(program: Program, tenant: Tenant) -> Iterator[Diagnostic]:
     tied = [tenant.slot]
     for parent in tied:  # grows during iteration
         tied += [x.slot for x in required if x.parent(program) is parent and x.slot not in tied]
+    for slot, path in _lasting_slots(program, tenant):
+        if slot not in tied:
+            message = (
+                f"rows of '{slot.name}' may outlive their tenant, and a new tenant with the"
+                " same key would inherit them"
+            )
+            fix = (
+                f"add `references({path} -> {tenant.slot.name}, cascade)`, or create tenants"
+                " under keys from `next_id()` or `uuid()`"
+            )
+            yield warning("W135", message, slot, fix)
+
+
+def _lasting_slots(program: Program, tenant: Tenant) -> Iterator[tuple[n.Slot, str]]:
+    """Yield the tenant's slots whose rows do not expire, each with the path of its tenant field."""
     for cell in program.all_cells:
         for slot in slots_of(cell).values():
-            expires = any(prop.name == "ttl" for prop in slot.properties)  # it can have no such key
-            if (path := tenant.field_of(slot)) and slot not in tied and not expires:
-                message = (
-                    f"rows of '{slot.name}' may outlive their tenant, and a new tenant with the"
-                    " same key would inherit them"
-                )
-                fix = (
-                    f"add `references({path} -> {tenant.slot.name}, cascade)`, or create tenants"
-                    " under keys from `next_id()` or `uuid()`"
-                )
-                yield warning("W135", message, slot, fix)
+            expires = any(prop.name == "ttl" for prop in slot.properties)
+            if (path := tenant.field_of(slot)) and not expires:
+                yield slot, path
+
+
+def _unerased_slots(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
+    """Report the slots from which the deletion of a tenant removes nothing."""
+    uses = context.effects.on_slot(tenant.slot)
+    deleters = [use.body for use in uses if use.name == "delete" and not use.body.is_test]
+    if not deleters:
+        return
+    operations = context.effects.in_bodies(_surrounding_code(context, deleters))
+    erased = {id(use.slot[1]) for use in operations if use.slot and use.name == "delete"}
+    for slot, path in _lasting_slots(context.program, tenant):
+        if id(slot) not in erased:
+            message = f"deleting a row of '{tenant.slot.name}' does not delete its '{slot.name}'"
+            fix = (
+                f"declare `references({path} -> {tenant.slot.name}, cascade)`, or delete the rows"
+                " before their tenant, in batches if they are many"
+            )
+            # No edit: only the author can decide that data is to be deleted.
+            yield warning("W136", message, slot, fix)
+
+
+def _surrounding_code(context: CheckContext, bodies: list[Body]) -> list[Body]:
+    """Return the handlers that lead to `bodies`, and all that those call or enqueue."""
+    graph = context.effects.graph
+    enqueued = [
+        (job.caller, handler)
+        for job in job_calls(context.program)
+        for handler in (job.callee, job.done, job.failed)
+        if handler and not job.cancels
+    ]
+
+    def predecessors(body: Body) -> list[Body]:
+        callers = [edge.caller for edge in graph.callers(body)]
+        callers += (caller for caller, handler in enqueued if handler.root is body.root)
+        return [caller for caller in callers if not caller.is_test]
+
+    def successors(body: Body) -> list[Body]:
+        jobs = [handler for caller, handler in enqueued if caller.root is body.root]
+        return graph.callees(body) + jobs
+
+    return graph.reachable(graph.reachable(bodies, predecessors), successors)
 
 
 def unmarked_slots(program: Program) -> Iterator[tuple[n.Cell, n.Slot, str]]:
