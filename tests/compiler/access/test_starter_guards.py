@@ -19,7 +19,7 @@ REMOVALS = {
     r"reauthenticate\(req.user, \w+\)": "account_of(req.user)",
     r"checked_hash\(password\)": "hash_password(password)",
     r"owned_org\(org, [\w.]+\)": "visible_org(org)",
-    r"tenant\(org\), ": "",
+    r"tenant\(org\),\s+": "",
     r'"/api", user\]': '"/api"]',
 }
 """Each kind of guard, and what is left without it."""

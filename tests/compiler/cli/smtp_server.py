@@ -18,6 +18,7 @@ class SmtpServer(socketserver.TCPServer):
         self.mode = mode
         self.messages = []
         self.logins = []
+        self.recipient_reply = "250 ok"
         self.certificate = folder / "smtp.pem"
         key = folder / "smtp.key"
         request = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=mail"
@@ -50,6 +51,8 @@ class Session(socketserver.StreamRequestHandler):
             case "AUTH":
                 self.server.logins.append(base64.b64decode(arguments[1]).decode().split("\0")[1:])
                 self._reply("235 welcome")
+            case "RCPT":
+                self._reply(self.server.recipient_reply)
             case "DATA":
                 self._reply("354 go ahead")
                 lines = takewhile(lambda line: line != b".\r\n", self.rfile)

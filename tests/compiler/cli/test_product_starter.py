@@ -264,7 +264,7 @@ def export_and_delete(owner):
 
 @needs_browser
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("backend", ["embedded", "postgres"])
+@pytest.mark.parametrize("backend", [pytest.param("embedded", marks=pytest.mark.soak), "postgres"])
 def test_a_team_uses_the_product(project, backend, request):
     storage = ["--data", "data"]
     if backend == "postgres":

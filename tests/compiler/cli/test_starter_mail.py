@@ -63,3 +63,16 @@ def test_a_retry_keeps_its_id_unless_its_text_differs(tmp_path):
 def test_a_wrong_url_is_explained(url):
     with pytest.raises(ValueError, match="MAIL_URL must be"):
         send(url)
+
+
+def test_only_a_permanently_refused_recipient_is_not_retried(tmp_path, caplog):
+    with running_smtp_server(tmp_path, "plain") as server:
+        url = f"smtp://127.0.0.1:{server.server_address[1]}"
+        for reply in ("450 try later", "530 log in first", "554 5.7.1 relay access denied"):
+            server.recipient_reply = reply
+            with pytest.raises(smtplib.SMTPRecipientsRefused):
+                send(url)
+        server.recipient_reply = "550 no such user"
+        send(url)
+    [line] = caplog.messages
+    assert "no such user" in line

@@ -88,7 +88,8 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
         # A test file or a migration is no program. The commands of its page check it with one.
         if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))
     }
-    shutil.copytree(STARTER / "lib", tmp_path / "lib")
+    for folder in ("lib", "passwords"):
+        shutil.copytree(STARTER / folder, tmp_path / folder)
     for module in STARTER.glob("*.py"):
         shutil.copy(module, tmp_path)
     (tmp_path / "migrations").mkdir()

@@ -30,7 +30,7 @@ def source_of(name: str) -> Path:
 
 def own_files(dist: Path) -> dict[str, str]:
     """Return the generated files' contents, without the runtime, front end and data."""
-    skipped = {"certificate.json", "source_map.json", "passwords.py"}
+    skipped = {"certificate.json", "source_map.json", "common.txt.gz"}
     return {
         path.relative_to(dist).as_posix(): path.read_text("utf-8")
         for path in sorted(dist.rglob("*"))

@@ -120,6 +120,7 @@ class _NotesBase(Cell):
                     over="values",
                 ),
             ),
+            cascades=True,
         ),
         RuleSpec(
             "fixed tenant",
@@ -234,7 +235,7 @@ class _NotesBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading((".org:Int",), _condition)]),)
 
     def soma_query_list_notes_matches(self: Notes, org: Value, q: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:43"""
+        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:48"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -248,7 +249,7 @@ class _NotesBase(Cell):
         """matches
         |> sort_by("id", "desc")
         |> drop((page - 1) * PAGE_SIZE)
-        |> take(PAGE_SIZE) — main.cell:44"""
+        |> take(PAGE_SIZE) — main.cell:49"""
         return (
             std.as_query(matches)
             .sort_by(std.Order({"id": "Int"}), std.SortBy("id", "desc", (".id:Int",)))
@@ -257,11 +258,11 @@ class _NotesBase(Cell):
         )
 
     def soma_query_list_notes_total(self: Notes, matches: Value) -> Value:
-        """len(matches) — main.cell:48"""
+        """len(matches) — main.cell:53"""
         return std.as_query(matches).len()
 
     def soma_query_export_org_notes(self: Notes, org: Value) -> Value:
-        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell:79"""
+        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell:84"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -276,7 +277,7 @@ class _NotesBase(Cell):
         )
 
     def soma_query_erase_org_batch(self: Notes, org: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> take(ERASE_BATCH) — main.cell:90"""
+        """notes.values |> filter(n => n.org == org) |> take(ERASE_BATCH) — main.cell:95"""
 
         def _soma_query() -> Value:
             return (
@@ -362,7 +363,7 @@ class _NotesBase(Cell):
 
     @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
     async def _policy_1_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
-        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:27"""
+        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:32"""
         return ops.typed(
             ops.eq(note["author"], ops.entry(caller, "user"))
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
@@ -372,7 +373,7 @@ class _NotesBase(Cell):
         "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
     )
     async def _policy_0_notes(self: Notes, caller: Value, _row_key: Value, _own_row: Note) -> bool:
-        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:23"""
+        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:26"""
         return await self.app.Orgs._tenant_has_member(caller, _own_row["org"])
 
     def soma_straight_list_notes(

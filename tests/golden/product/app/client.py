@@ -27,8 +27,8 @@ __all__ = [
     "NotesClient",
     "Org",
     "OrgsClient",
-    "PatchOfDraft",
     "PatchOfEdit",
+    "PatchOfNote",
     "Profile",
     "ServiceError",
     "Team",
@@ -37,7 +37,7 @@ __all__ = [
 _OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Draft": {"title": "String", "body": "String"},
-    "Edit": {"title": "String", "body": "String", "seen": "PatchOfDraft"},
+    "Edit": {"title": "String", "body": "String", "seen": "PatchOfNote"},
     "Note": {"id": "Int", "org": "Int", "author": "String", "title": "String", "body": "String"},
     "NotePage": {"items": "List<Note>", "total": "Int", "has_more": "Bool"},
     "Org": {"id": "Int", "name": "String", "owner": "String?"},
@@ -60,8 +60,14 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Account": {"email": "String", "joined": "DateTime", "password_hash": "String"},
     "Profile": {"id": "String", "email": "String", "joined": "DateTime"},
     "EmailChange": {"email": "String", "token_hash": "String"},
-    "PatchOfDraft": {"title": "String", "body": "String"},
-    "PatchOfEdit": {"title": "String", "body": "String", "seen": "PatchOfDraft"},
+    "PatchOfNote": {
+        "id": "Int",
+        "org": "Int",
+        "author": "String",
+        "title": "String",
+        "body": "String",
+    },
+    "PatchOfEdit": {"title": "String", "body": "String", "seen": "PatchOfNote"},
 }
 
 
@@ -77,7 +83,7 @@ class Edit(TypedDict):
 
     title: str
     body: NotRequired[str]
-    seen: PatchOfDraft
+    seen: PatchOfNote
 
 
 class Note(TypedDict):
@@ -166,9 +172,12 @@ class EmailChange(TypedDict):
     token_hash: str
 
 
-class PatchOfDraft(TypedDict):
-    """cell type PatchOfDraft"""
+class PatchOfNote(TypedDict):
+    """cell type PatchOfNote"""
 
+    id: NotRequired[int]
+    org: NotRequired[int]
+    author: NotRequired[str]
     title: NotRequired[str]
     body: NotRequired[str]
 
@@ -178,7 +187,7 @@ class PatchOfEdit(TypedDict):
 
     title: NotRequired[str]
     body: NotRequired[str]
-    seen: NotRequired[PatchOfDraft]
+    seen: NotRequired[PatchOfNote]
 
 
 class Client(BaseClient):

@@ -20,7 +20,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def list_notes(self, org: int, q: str = "", page: int = 1) -> NotePage:
-        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell:38"""
+        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell:43"""
         matches: list[Value] = self.soma_query_list_notes_matches(org, q)
         items: list[Value] = await self.soma_query_list_notes_items(matches, page).run_async()
         total: int = await self.soma_query_list_notes_total(matches).run_async()
@@ -37,7 +37,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def add_note(self, req: Value, org: int, draft: Draft) -> Note:
-        """on add_note(req: Request, org: Int, draft: Draft) — main.cell:52"""
+        """on add_note(req: Request, org: Int, draft: Draft) — main.cell:57"""
         note: Value = std.merge(
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
             std.with_(draft),
@@ -49,7 +49,7 @@ class Notes(_NotesBase):
 
     @handler("show_note", "id: Int", http_route="GET /api/notes/{id}", returns="Note", user=True)
     async def show_note(self, id_: int) -> Note:
-        """on show_note(id: Int) — main.cell:60"""
+        """on show_note(id: Int) — main.cell:65"""
         _subject: Value = await self.notes.get(id_)
         the_value = _subject
         if the_value is None:
@@ -65,7 +65,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
-        """on edit_note(id: Int, edit: PatchOfEdit) — main.cell:64"""
+        """on edit_note(id: Int, edit: PatchOfEdit) — main.cell:69"""
         stored = await self.show_note(id_)
         expected: Value = std.merge(
             std.with_(stored),
@@ -79,7 +79,7 @@ class Notes(_NotesBase):
 
     @handler("delete_note", "id: Int", http_route="DELETE /api/notes/{id}", status=204, user=True)
     async def delete_note(self, id_: int) -> Value:
-        """on delete_note(id: Int) — main.cell:73"""
+        """on delete_note(id: Int) — main.cell:78"""
         if not await self.notes.delete(id_):
             raise ops.rejected(404, "There is no such note.")
         return None
@@ -88,7 +88,7 @@ class Notes(_NotesBase):
         "export_org", "req: Request", "org: Int", http_route="GET /api/orgs/{org}/export", user=True
     )
     async def export_org(self, req: Value, org: int) -> Value:
-        """on export_org(req: Request, org: Int) — main.cell:77"""
+        """on export_org(req: Request, org: Int) — main.cell:82"""
         if not await self.app.Orgs.is_admin(org, ops.entry(req, "user")):
             raise ops.rejected(403, "Only admins can export.")
         std.end_access_check()
@@ -103,14 +103,14 @@ class Notes(_NotesBase):
         user=True,
     )
     async def delete_org(self, req: Value, org: int) -> Value:
-        """on delete_org(req: Request, org: Int) — main.cell:82"""
+        """on delete_org(req: Request, org: Int) — main.cell:87"""
         await self.app.Orgs.close_org(org, ops.entry(req, "user"))
         self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
         return None
 
     @handler("erase_org", "org: Int")
     async def erase_org(self, org: int) -> Value:
-        """on erase_org(org: Int) — main.cell:89"""
+        """on erase_org(org: Int) — main.cell:94"""
         batch: list[Value] = await self.soma_query_erase_org_batch(org).run_async()
         for note in read_ahead.items(
             batch, self.soma_keys_2_erase_org, rehearsal=[self.soma_rehearse_2_erase_org]
@@ -130,7 +130,7 @@ class Notes(_NotesBase):
         (
             Prop("persistent"),
             Prop("versioned", 7776000000, "ms"),
-            Prop("references", "org -> orgs"),
+            Prop("references", "org -> orgs", "cascade"),
         ),
         shared=True,
         **_PLANS.layout("Notes.notes"),

@@ -58,7 +58,7 @@ PROGRAM = ProgramSpec(
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
-        "Edit": "`seen` has the values on which an edit is based.",
+        "Edit": "`seen` is the note on which an edit is based, as the client has fetched it.",
         "Org": "An organisation has no owner only while it is being erased.",
         "Orgs.create_org summary": "Create an organisation, which the caller owns",
         "Orgs.create_org": "Create an organisation, which the caller owns.",

@@ -22,7 +22,7 @@ class Edit(TypedDict):
 
     title: str
     body: str
-    seen: PatchOfDraft
+    seen: PatchOfNote
 
 
 class Note(TypedDict):
@@ -111,19 +111,22 @@ class EmailChange(TypedDict):
     token_hash: str
 
 
-class PatchOfDraft(TypedDict):
-    """cell type PatchOfDraft — main.cell:16"""
+class PatchOfNote(TypedDict):
+    """cell type PatchOfNote — main.cell:16"""
 
+    id: NotRequired[int]
+    org: NotRequired[int]
+    author: NotRequired[str]
     title: NotRequired[str]
     body: NotRequired[str]
 
 
 class PatchOfEdit(TypedDict):
-    """cell type PatchOfEdit — main.cell:64"""
+    """cell type PatchOfEdit — main.cell:69"""
 
     title: NotRequired[str]
     body: NotRequired[str]
-    seen: NotRequired[PatchOfDraft]
+    seen: NotRequired[PatchOfNote]
 
 
 # Each type can also be imported from a module of its own name.
@@ -141,7 +144,7 @@ for _name in (
     "account",
     "profile",
     "email_change",
-    "patch_of_draft",
+    "patch_of_note",
     "patch_of_edit",
 ):
     sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -1,5 +1,6 @@
 """Deliver the messages of lib/mail.cell to an SMTP server."""
 
+import logging
 import smtplib
 import ssl
 from contextlib import closing, suppress
@@ -37,9 +38,20 @@ def send(url: str, mail: dict[str, str], *, soma_attempt: Any) -> None:
             smtp.starttls(context=tls)
         if server.username:
             smtp.login(unquote(server.username), unquote(server.password or ""))
-        smtp.send_message(_message(mail, soma_attempt.key), to_addrs=[mail["to"]])
+        try:
+            smtp.send_message(_message(mail, soma_attempt.key), to_addrs=[mail["to"]])
+        except smtplib.SMTPRecipientsRefused as error:
+            if not _is_bad_address(*error.recipients[mail["to"]]):
+                raise
+            # Any visitor can enter such an address, so it must not count as an outage.
+            logging.getLogger(__name__).warning("Mail is undeliverable: %s", error)
         with suppress(OSError):  # the server has the message, so a retry would duplicate it
             smtp.quit()
+
+
+def _is_bad_address(code: int, reason: bytes) -> bool:
+    """Return whether a recipient is refused for good. 530 and 5.7.x object to the sender."""
+    return code >= 500 and code != 530 and not reason.startswith(b"5.7.")
 
 
 def _message(mail: dict[str, str], job_key: str | None) -> EmailMessage:
