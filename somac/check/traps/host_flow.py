@@ -121,7 +121,7 @@ class HostFlow:
         ]
         return bool(beginnings) and all(map(_FIXES_HOST.match, beginnings))
 
-    def joined_parts(self, node: n.Node) -> list[n.Node]:
+    def joined_parts(self, node: n.Node) -> list[n.Expr]:
         """Return the strings that a call of `concat` or `join` puts together, if they are known."""
         match node:
             case n.Call("concat", parts) if self._context.types.of(node).kind == "String":
