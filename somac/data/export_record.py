@@ -1,4 +1,4 @@
-"""The record of the migrations that the rows of an export have had (design/export-details.md).
+"""The record of the migrations that the rows of an export have had (design/schemas.md).
 
     {"table": "soma_export", "format": 2, "migrations": {"Shop": 1}}
 

@@ -1,4 +1,4 @@
-"""Brings rows back from a backup (design/import-behaviour.md).
+"""Brings rows back from a backup (design/schemas.md).
 
 Read `recovery` first, then `selection`, `tenant_rows` and `copied_tables`.
 """
