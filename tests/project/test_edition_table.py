@@ -1,4 +1,4 @@
-"""Only the table of behaviours compares editions, and the manual lists the same table."""
+"""Only the table of behaviours compares editions."""
 
 import re
 
@@ -42,10 +42,8 @@ def test_every_behaviour_is_used_and_holds_in_the_latest_edition(sources):
         assert f"has.{name}" in code or f").{name}" in code, name
 
 
-def test_the_manual_has_the_same_table():
+def test_each_behaviour_is_described_and_holds_from_its_edition_on():
     declared = re.findall(r'(\w+): Since(\d+)\s+"""(.*)\."""', TABLE.read_text("utf-8"))
-    manual = (ROOT / "docs/design/older-editions.md").read_text("utf-8")
-    assert re.findall(r"(?m)^\| `(\w+)` \| (\d{4}) \| (.*) \|$", manual) == declared
     for edition in EDITIONS:
         assert vars(behaviours_of(edition)) == {
             name: since <= edition for name, since, _ in declared

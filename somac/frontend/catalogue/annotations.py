@@ -131,7 +131,7 @@ cells#handlers
 command-line#recording-and-replaying
     record                  HANDLER        `soma run` records its calls
 
-language-details#native-handlers
+cells#native-handlers
     native                  HANDLER        restricted, statically typed code
 
 imports#stable-names-for-clients
@@ -263,7 +263,7 @@ schema-changes#numbered-migrations
     skip_rules              MIGRATION      converted rows may violate enforced rules
     same("NEW", "OLD")      MIGRATION      confirms that an edit gives the same results
 
-language-details#rare-declarations
+cells#rare-declarations
     replicated(3)           SLOT           the number of stored copies
     sampled                 SLOT           reads may be sampled
     max_element_bytes(1024)   SLOT         maximum log entry size, for the memory budget

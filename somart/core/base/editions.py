@@ -1,7 +1,7 @@
 """The editions of the language, and the table of what each one changes.
 
 Code tests a behaviour, as in `program.has.typed_keys`, and never compares editions. Every behaviour
-holds in the latest edition. docs/design/older-editions.md says what older programs get instead.
+holds in the latest edition. docs/reference/editions.md says what older programs get instead.
 """
 
 from functools import cache

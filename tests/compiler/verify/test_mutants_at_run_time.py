@@ -89,7 +89,7 @@ def graph_of(
     steps: Steps, arrows: Arrows, states: Sequence[str], initial: str, final: Sequence[str]
 ) -> Kripke:
     """Convert the steps to a graph. A state whose only exit is the self-loop of `* -> x` counts as
-    resting (see the assumptions in docs/design/machine-models.md).
+    resting (see the assumptions in docs/reference/model-checker.md).
     """
 
     def onward(state: str) -> list[str]:

@@ -77,6 +77,12 @@ def test_every_keyword_and_type_has_a_section_that_shows_it(explain):
         assert (addresses[word] if word in entries() else heading) in explain(word)
 
 
+def test_no_keyword_or_annotation_leads_to_a_design_page():
+    addresses = {*keyword_addresses().values(), *(info.section for info in ANNOTATIONS)}
+    paths = {section_at(address).page.path for address in addresses}
+    assert {path.partition("/")[0] for path in paths} <= {"handbook", "recipes", "reference"}
+
+
 def test_every_builtin_has_its_entry(explain):
     for name, builtin in (NATIVE | BUILTINS).items():
         is_in_use = builtin.supported or meanings_of(name)
