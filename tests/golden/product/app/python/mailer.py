@@ -49,9 +49,10 @@ def send(url: str, mail: dict[str, str], *, soma_attempt: Any) -> None:
             smtp.quit()
 
 
-def _is_bad_address(code: int, reason: bytes) -> bool:
+def _is_bad_address(code: int, reply: bytes) -> bool:
     """Return whether a recipient is refused for good. 530 and 5.7.x object to the sender."""
-    return code >= 500 and code != 530 and not reason.startswith(b"5.7.")
+    enhanced_status = reply.split(b".")[:2]  # its class and subject (RFC 3463)
+    return code >= 500 and code != 530 and enhanced_status != [b"5", b"7"]
 
 
 def _message(mail: dict[str, str], job_key: str | None) -> EmailMessage:
