@@ -228,18 +228,23 @@ def verdict_after_an_hour(app):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("limit", "verdict"), [("by url", "Healthy"), ("at_once 1", "Degraded")])
-def test_jobs_behind_their_own_key_are_not_overdue(internet, limit, verdict):
+@pytest.mark.parametrize(
+    ("limit", "is_untrusted", "verdict"),
+    [("by url", True, "Healthy"), ("by url", False, "Degraded"), ("at_once 1", True, "Degraded")],
+)
+def test_only_jobs_behind_a_hanging_customer_are_not_overdue(
+    internet, limit, is_untrusted, verdict
+):
     async def verdict_during_request():
         async with trio.open_nursery() as nursery:
             nursery.start_soon(JobDispatcher(app, lambda _: None).run_due_jobs)
-            while not internet.requests:
+            while len(internet.requests) < 3:  # so that an attempt has timed out
                 await trio.testing.wait_all_tasks_blocked()
             nursery.cancel_scope.cancel()
             return verdict_after_an_hour(app)
 
-    with hooks_app("returns", limit) as app:
-        app.call("Hooks", "begin", ["http://a.test/hang", True])
+    with hooks_app("returns", f"{limit}, timeout 200ms, pause 5min..5min") as app:
+        app.call("Hooks", "begin", ["http://a.test/hang", is_untrusted])
         assert verdict_after_an_hour(app) == "Degraded"  # no node runs any
         assert internet.run(verdict_during_request) == verdict
 

@@ -5,7 +5,6 @@ The dashboard and the metrics both read it here, so that they agree.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from time import perf_counter
@@ -88,12 +87,11 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
         rows = due_jobs(hints, outbox, before)
         if not rows:
             continue
-        attempts = _ledger_keys(app, hints, outbox, ATTEMPT)
+        running = _ledger_keys(app, hints, outbox, ATTEMPT)
         retried = _ledger_keys(app, hints, outbox, RETRY)
-        stored = {key: decode_job(entry.value) for key, entry in rows}
-        running = {key for key in stored if ledger_key(ATTEMPT, outbox, key) in attempts}
-        busy_keys = _busy_keys(hints, outbox, [stored[key] for key in running])
-        for key, job in stored.items():
+        failing_keys = _keys_of_failing_endpoints(hints, outbox)
+        for key, entry in rows:
+            job = decode_job(entry.value)
             name = HandlerName(job.cell, job.handler)
             if name not in handlers:
                 is_paused = app.operator_actions.is_paused(
@@ -101,28 +99,24 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
                 )
                 handlers[name] = DueJobs(is_paused=is_paused)
             jobs = handlers[name]
-            if key in running:
+            if ledger_key(ATTEMPT, outbox, key) in running:
                 jobs.running += 1
             elif ledger_key(RETRY, outbox, key) not in retried:  # its due time is in that row
                 jobs.waiting += 1
-                is_behind_own_key = job.is_limited and job.by != job.queue and job.by in busy_keys
-                if is_behind_own_key or (job.endpoint_failed and job.stage == CALL):
+                has_own_key = job.is_limited and job.by != job.queue
+                is_behind_endpoint = has_own_key and job.by in failing_keys
+                if is_behind_endpoint or (job.endpoint_failed and job.stage == CALL):
                     continue
                 due = int(max(job.due, job.made, _allowed_by_rate(app, hints, outbox, job)))
                 jobs.oldest = due if jobs.oldest is None else min(due, jobs.oldest)
     return handlers
 
 
-def _busy_keys(hints: Reader, outbox: TableHandle, running: list[Job]) -> set[str]:
-    """Return the concurrency keys whose jobs wait for each other, and not for the service."""
-    limited = [job for job in running if job.is_limited and job.policy.at_once]
-    counts = Counter(job.by for job in limited)
-    full_keys = {job.by for job in limited if counts[job.by] >= job.policy.at_once}
-    # The key of a failing endpoint is also busy in the moment between two attempts.
-    failed = (
-        decode_job(entry.value) for _, entry in failed_jobs(hints, outbox, stopped=False).rows
-    )
-    return full_keys | {job.by for job in failed if job.endpoint_failed}
+def _keys_of_failing_endpoints(hints: Reader, outbox: TableHandle) -> set[str]:
+    """Return the concurrency keys whose jobs wait for an untrusted URL, and not for the service."""
+    rows = failed_jobs(hints, outbox, stopped=False).rows
+    failed = (decode_job(entry.value) for _, entry in rows)
+    return {job.by for job in failed if job.endpoint_failed}
 
 
 def _allowed_by_rate(app: App, hints: Reader, outbox: TableHandle, job: Job) -> int:
