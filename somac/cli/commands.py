@@ -84,9 +84,9 @@ def _done(code: int) -> None:
     raise typer.Exit(code)
 
 
-def _group(name: str, description: str) -> typer.Typer:
+def _group(name: str, description: str, hidden: bool = False) -> typer.Typer:
     group = typer.Typer(no_args_is_help=True, help=description)
-    app.add_typer(group, name=name)
+    app.add_typer(group, name=name, hidden=hidden)
     return group
 
 
@@ -147,7 +147,7 @@ def run(
     _done(run_program(program, words, signal, record, fresh, caller, store))
 
 
-@app.command()
+@app.command(hidden=True)
 def replay(
     file: File = None,
     log: Annotated[
@@ -216,7 +216,7 @@ def fmt(
     _done(format_paths(paths or ["."], check))
 
 
-@app.command()
+@app.command(hidden=True)
 def lint(file: File = None, json: Json = False) -> None:
     """Report style problems and likely mistakes."""
     from .source_commands.lint import lint_program
@@ -405,7 +405,7 @@ def deploy(
     _done(deploy(kind, program_path(file), out, force, postgres, extras))
 
 
-@app.command()
+@app.command(hidden=True)
 def parse(files: Files = None) -> None:
     """Check the syntax of each file."""
     from .source_commands.check import parse_files
@@ -413,7 +413,7 @@ def parse(files: Files = None) -> None:
     _done(parse_files(program_paths(files)))
 
 
-@app.command()
+@app.command(hidden=True)
 def ast(file: File = None) -> None:
     """Print the syntax tree."""
     from .source_commands.inspect_commands import show_tree
@@ -421,7 +421,7 @@ def ast(file: File = None) -> None:
     _done(show_tree(program_path(file)))
 
 
-@app.command()
+@app.command(hidden=True)
 def tokens(file: File = None) -> None:
     """Print the tokens."""
     from .source_commands.inspect_commands import show_tokens
@@ -429,7 +429,7 @@ def tokens(file: File = None) -> None:
     _done(show_tokens(program_path(file)))
 
 
-@app.command()
+@app.command(hidden=True)
 def describe(file: File = None) -> None:
     """Print cells, handlers, slots and state machines as JSON."""
     from .source_commands.inspect_commands import show_description
@@ -437,7 +437,7 @@ def describe(file: File = None) -> None:
     _done(show_description(program_path(file)))
 
 
-@app.command()
+@app.command(hidden=True)
 def props() -> None:
     """List the memory properties and their rules."""
     from .source_commands.inspect_commands import show_properties
@@ -475,7 +475,7 @@ def language() -> None:
     _done(print_language())
 
 
-@app.command()
+@app.command(hidden=True)
 def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
     """Create soma.toml and main.cell."""
     from .source_commands.new import init_project
@@ -609,7 +609,7 @@ def show(
     _done(show(address, entity, json))
 
 
-bus = _group("bus", "Inspect the bus of a running node.")
+bus = _group("bus", "Inspect the bus of a running node.", hidden=True)
 
 
 @bus.command("tail")

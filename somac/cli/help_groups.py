@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 from typer.core import TyperGroup
@@ -9,13 +10,12 @@ from typer.core import TyperGroup
 SECTIONS = {
     # Scripts that parse the help look for the heading "Commands", so the everyday ones have it.
     "Commands": "new check test verify access run serve build",
-    "Editing": "init fix fmt lint repl lsp",
-    "Documentation": "language explain doc openapi describe",
-    "Debugging": "simulate replay",
+    "Editing": "fix fmt repl lsp",
+    "Documentation": "language explain doc openapi",
+    "Debugging": "simulate",
     "Deployment": "deploy migrate auth",
     "Data": "backup restore export import eval purge",
-    "Operations": "top show calls cluster reshard bus",
-    "Work on the compiler": "parse tokens ast props",
+    "Operations": "top show calls cluster reshard",
 }
 """Command names in display order. A test checks that these are the commands that are not hidden."""
 
@@ -26,7 +26,11 @@ class GroupedCommands(TyperGroup):
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write the grouped command list to the help output."""
         width = max(len(name) for name in self.commands)
-        for title, names in SECTIONS.items():
+        sections = dict(SECTIONS)
+        if not sys.stdout.isatty():  # scripts read the help to learn which commands exist
+            hidden = (name for name, command in self.commands.items() if command.hidden)
+            sections["Rarely needed"] = " ".join(sorted(hidden))
+        for title, names in sections.items():
             rows = [
                 (name.ljust(width), self.commands[name].get_short_help_str(formatter.width))
                 for name in names.split()

@@ -59,9 +59,13 @@ def programs_or_handlers(incomplete: str) -> list[str]:
 def explain_topics(incomplete: str) -> list[str]:
     """Complete the diagnostic codes, names and pages that `soma explain` accepts."""
     from ..check.codes import CODES
+    from ..frontend.catalogue.annotations import HIDDEN_ANNOTATIONS
+    from ..reference.entries import entries
     from ..reference.lookup import known_words
 
-    return [word for word in (*CODES, *known_words()) if word.startswith(incomplete)]
+    hidden = {*HIDDEN_ANNOTATIONS, *(name for name, entry in entries().items() if entry.is_hidden)}
+    words = (*CODES, *known_words())
+    return [word for word in words if word.startswith(incomplete) and word not in hidden]
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:

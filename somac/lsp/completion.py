@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from somart.core.values.scalars import SCALARS
 
 from ..frontend import nodes as n
+from ..frontend.catalogue.annotations import HIDDEN_ANNOTATIONS
 from ..frontend.catalogue.builtins import BUILTINS
 from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.expansion.derived_records import PATCH
@@ -105,6 +106,7 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
         return [
             CompletionCandidate(name, "property", info.summary, f"`{info.example}`")
             for name, info in applicable.items()
+            if name not in HIDDEN_ANNOTATIONS
         ]
     if _TYPE.search(line) and not (_within_call(line) or _STEP.search(line)):
         types = [CompletionCandidate(name, "type") for name in TYPES]
@@ -133,6 +135,8 @@ def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[Completion
 
 def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
     for name, entry in entries().items():
+        if entry.is_hidden:
+            continue
         builtin = BUILTINS.get(name)
         if builtin is not None and builtin.supported and (builtin.pipe or not piped):
             yield CompletionCandidate(name, "builtin", entry.signatures[0], entry.text)

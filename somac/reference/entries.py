@@ -10,6 +10,8 @@ from typing import NamedTuple
 from ..frontend.catalogue.builtins import BUILTINS, FURTHER_FORMS, NATIVE, ROUND_PLACES, Builtin
 
 _EXAMPLE = "> "
+_HIDDEN_FAMILIES = ("bits", "native", "text in bulk")
+_SUPERSEDED = ("str_len", "str_at", "str_eq", "http_get", "http_post")
 
 
 class BuiltinDoc(NamedTuple):
@@ -40,6 +42,12 @@ class BuiltinDoc(NamedTuple):
     @property
     def is_deprecated(self) -> bool:
         return self.text.startswith("Deprecated:")
+
+    @property
+    def is_hidden(self) -> bool:
+        """Whether completion omits the builtin, because new programs rarely need it."""
+        family = (BUILTINS.get(self.name) or NATIVE[self.name]).family
+        return self.is_deprecated or family in _HIDDEN_FAMILIES or self.name in _SUPERSEDED
 
 
 @cache

@@ -1,8 +1,8 @@
-"""Generator of docs/reference/builtins.md, in catalog order."""
+"""Generator of docs/reference/builtins.md, with the common builtins first."""
 
 from __future__ import annotations
 
-from ..frontend.catalogue.builtins import BUILTINS, Builtin
+from ..frontend.catalogue.builtins import BUILTINS
 from .entries import BuiltinDoc, documented, entries
 
 SETTING = """\
@@ -31,12 +31,7 @@ This page lists the builtin functions, each with a tested example and its result
 A parameter with `?` or a default may be omitted, and `…` repeats what precedes it. `Number` is an
 Int, a Float or a Decimal, and a record is also a `Map`.
 
-`xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
-for these, which a handler or variable may shadow: {late}.
-A handler may also have one of these names: {rare}.
-That builtin keeps its name, with a warning, if it is called in that handler, in another cell
-or with a number of arguments that the handler does not take.
-The deprecated builtins take precedence too: {deprecated}.
+`xs |> f(a)` is `f(xs, a)`.
 
 The examples run in a handler of this cell, with the variable `rows`:
 
@@ -46,44 +41,65 @@ The examples run in a handler of this cell, with the variable `rows`:
 {rows}
 ```
 """
-_TITLES = {
-    "core": "Values",
-    "native": "In `[native]` handlers only",
-}
+_PRECEDENCE = """\
+## Handlers with the name of a builtin
+
+A builtin takes precedence over a handler of the same name, except
+for these, which a handler or variable may shadow: {late}.
+A handler may also have one of these names: {rare}.
+That builtin keeps its name, with a warning, if it is called in that handler, in another cell
+or with a number of arguments that the handler does not take.
+The deprecated builtins take precedence too: {deprecated}.
+"""
+_RARELY_NEEDED = """\
+## Rarely needed
+
+These are [left out of completion](command-line.md#hidden-commands-builtins-and-annotations).
+"""
+_COMMON_FAMILIES = ("higher order", "queries", "core", "strings", "lists", "maps", "numbers")
+"""The families that come first. The others follow in catalog order."""
+_TITLES = {"core": "Values", "higher order": "Filtering and reducing"}
 
 
 def page() -> str:
     """Return the contents of docs/reference/builtins.md."""
-    families: dict[str, list[Builtin]] = {}
+    families: dict[str, list[str]] = {family: [] for family in _COMMON_FAMILIES}
+    hidden = [_RARELY_NEEDED]
+    native = ["## In `[native]` handlers only\n"]
     for builtin in documented():
-        if not entries()[builtin.name].is_deprecated:
-            families.setdefault(builtin.family, []).append(builtin)
-    late = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if one.late)
+        entry = entries()[builtin.name]
+        if entry.is_deprecated:
+            continue
+        if builtin.family == "native":
+            native.append(_section(entry))
+        elif entry.is_hidden:
+            hidden.append(_section(entry))
+        else:
+            families.setdefault(builtin.family, []).append(_section(entry))
+    parts = [_HEAD.format(setting=SETTING, rows=ROWS)]
+    for family, sections in families.items():
+        title = _TITLES.get(family, family[0].upper() + family[1:])
+        parts += [f"## {title}\n", *sections]
+    return "\n".join([*parts, *hidden, *native, _precedence()])
+
+
+def _precedence() -> str:
+    late = ", ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.late)
     rare = ", ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.rare)
     deprecated = ", ".join(
         f"`{name}`"
         for name, entry in entries().items()
         if entry.is_deprecated and not BUILTINS[name].rare
     )
-    parts = [_HEAD.format(late=late, rare=rare, deprecated=deprecated, setting=SETTING, rows=ROWS)]
-    for family, members in families.items():
-        title = _TITLES.get(family, family[0].upper() + family[1:])
-        rows = [_row(entries()[builtin.name]) for builtin in members]
-        parts.append("\n".join([f"## {title}\n", "| | |", "|---|---|", *rows, ""]))
-    return "\n".join(parts)
+    return _PRECEDENCE.format(late=late, rare=rare, deprecated=deprecated)
 
 
-def _row(entry: BuiltinDoc) -> str:
-    """Render a builtin's table row: signature, description and example."""
-    result = " ".join(entry.result.split("\n")) or "null"
-    shown = f"{entry.text}<br>{_code(entry.example)} → {_code(result)}"
-    return f"| {'<br>'.join(map(_code, entry.signatures))} | {shown} |"
-
-
-def _code(text: str) -> str:
-    """Render a code span for a table cell, escaping `|`, which would start a new column."""
-    fence = "``" if "`" in text else "`"
-    return f"{fence}{text}{fence}".replace("|", "\\|")
+def _section(entry: BuiltinDoc) -> str:
+    """Render a builtin's heading, signatures, description and example."""
+    signatures = "\n\n".join(f"`{signature}`" for signature in entry.signatures)
+    result = "\n".join(f"// {line}".rstrip() for line in (entry.result or "null").split("\n"))
+    example = f"```cell\n{entry.example}\n{result}\n```"  # a `soma` block is a whole program
+    return f"### `{entry.name}`\n\n{signatures}\n\n{entry.text}\n\n{example}\n"
 
 
 def format_entry(entry: BuiltinDoc) -> str:

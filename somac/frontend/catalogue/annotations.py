@@ -46,6 +46,8 @@ class Target(Enum):
 
 HANDLER_TARGETS = (Target.HANDLER, Target.ROUTE, Target.GET_ROUTE, Target.HOOK, Target.WEBSOCKET)
 """The targets that a handler with a body can be."""
+HIDDEN_ANNOTATIONS = ("deterministic", "native", "record")
+"""The annotations that completion omits, because new programs rarely need them."""
 
 
 class AnnotationInfo(NamedTuple):

@@ -581,6 +581,8 @@ def test_a_run_that_fails_on_foreign_syntax_reports_it(soma, cell) -> None:
         ("serve main.cell --joi", "--join"),
         ("explain E040", "E040"),
         ("new shop -t q", "queue"),
+        ("to", "top"),
+        ("explain http_", "http_request"),
     ],
 )
 def test_shell_completion(
@@ -639,9 +641,20 @@ def test_the_help_has_whole_summaries_and_no_empty_heading(soma, monkeypatch) ->
         assert "..." not in section
 
 
+def test_the_help_in_a_terminal_omits_hidden_commands(monkeypatch, capsys) -> None:
+    from somac.cli.commands import invoke
+
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    invoke(["--help"])
+    shown = capsys.readouterr().out
+    assert "\n  check " in shown
+    for name in ("parse", "tokens", "ast", "props", "describe", "bus", "replay", "init", "lint"):
+        assert f"\n  {name} " not in shown
+
+
 @pytest.mark.parametrize("command", ["tokens", "ast", "parse", "props"])
 def test_a_command_for_compiler_work_is_listed_last_and_works(soma, cell, command: str) -> None:
-    assert f"\n  {command} " in soma("--help").out.partition("Work on the compiler:")[2]
+    assert f"\n  {command} " in soma("--help").out.partition("Rarely needed:")[2]
     cell("cell Main { memory { a: Map [persistent] } }", "main.cell")
     done = soma(command)
     assert done.code == 0

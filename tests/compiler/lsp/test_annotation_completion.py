@@ -25,6 +25,9 @@ from somac.lsp.completion import complete_at
         ("cell type T { photo: File [", "max_size", "body"),
         ("setting KEY: String [", "secret", "body"),
         ("cell A {\n  on f(id: Int) { let xs = [", "id", "user"),
+        ("cell A {\n  on f() [", "user", "native"),
+        ("cell A {\n  on f() { let xs = [", "http_request", "http_get"),
+        ("cell A {\n  on f() { let xs = [", "filter", "filter_by"),
     ],
 )
 def test_annotations_are_offered_where_they_apply(text, offered, absent):

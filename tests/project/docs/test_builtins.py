@@ -37,6 +37,21 @@ def test_the_page_is_up_to_date() -> None:
     assert PAGE.read_text("utf-8") == page(), "run python -m somac.reference"
 
 
+def test_each_builtin_has_a_heading_and_the_hidden_ones_come_last() -> None:
+    headings = re.findall(r"^### `(\w+)`", page(), re.MULTILINE)
+    assert set(headings) == {name for name, entry in entries().items() if not entry.is_deprecated}
+    assert headings[0] == "filter"
+    assert headings == sorted(headings, key=lambda name: entries()[name].is_hidden)
+
+
+def test_the_manual_lists_the_hidden_builtins() -> None:
+    text = PAGE.with_name("command-line.md").read_text("utf-8")
+    section = text.partition("## Hidden commands")[2].partition("\n## ")[0]
+    for name, entry in entries().items():
+        if entry.is_hidden and name in BUILTINS:
+            assert f"`{name}`" in section
+
+
 @pytest.mark.parametrize("entry", entries().values(), ids=lambda entry: entry.name)
 def test_signatures_match_the_catalog(entry: BuiltinDoc) -> None:
     """The parameter count matches, as does the result type where it is fixed."""
