@@ -151,6 +151,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 docs: $(READY) ## write the generated pages again, run every command in the docs, make a site of them
 	$(BIN)/python -m somac.reference
 	$(BIN)/python -m pytest tests/project/docs
+	rm -rf site
 	$(BIN)/python docs/build_site.py README.md CHANGELOG.md changelog CONTRIBUTING.md SECURITY.md docs --out site
 
 clean: ## remove what the other targets made

@@ -1,22 +1,52 @@
-"""Builds the manual's site: `python docs/build_site.py README.md docs --out site`."""
+"""Builds the manual's site with Zensical: `python docs/build_site.py README.md docs --out site`.
+
+The pages are written for GitHub and are spread over the repository. This script copies them into
+one folder, in Zensical's dialect of Markdown, and derives the navigation from docs/README.md.
+"""
 
 from __future__ import annotations
 
 import argparse
+import json
 import re
+import shutil
+import subprocess
 import sys
-from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from somac.docgen.static_site import SitePage, write_site
+from somac.reference.manual import LINK, anchor_of
 
-EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
+DOCS = Path(__file__).resolve().parent
+EXAMPLES = DOCS.parent / "examples"
 _LANGUAGES = {".cell": "soma", ".toml": "toml", ".py": "python", ".js": "js", ".html": "html"}
 _BUILD_OUTPUTS = ("dist", "site")
 _INTERNAL = "Contributors"
 _RELEASE = re.compile(r"\d+\.\d+\.\d+")
 _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class SitePage:
+    """The source of one page.
+
+    `name` is the file name without its extension, and links are relative to `folder`. A `group`
+    such as "Reference: HTTP" names a tab and a section of the navigation. `sources` maps each path
+    that the page shows to its heading there, or to "" for the whole page.
+    """
+
+    name: str
+    title: str
+    markdown: str
+    folder: Path = DOCS
+    group: str = ""
+    sources: Mapping[Path, str] = field(default_factory=dict)
+
+    @property
+    def is_internal(self) -> bool:
+        return self.group.startswith(_INTERNAL)
 
 
 def _markdown_files(paths: Iterable[Path]) -> Iterator[Path]:
@@ -47,7 +77,6 @@ def read_pages(paths: Iterable[Path]) -> list[SitePage]:
     pages.sort(key=lambda page: (positions[page.name][0], [-part for part in _version(page)]))
     examples = [_example_page(readme) for readme in sorted(EXAMPLES.glob("*/README.md"))]
     pages = [replace(page, group=positions[page.name][1]) for page in pages] + examples
-    pages = [replace(page, is_internal=page.group.startswith(_INTERNAL)) for page in pages]
     return sorted(pages, key=lambda page: page.is_internal)
 
 
@@ -83,7 +112,7 @@ def _position(page: SitePage, contents: str, listed: dict[str, tuple[int, str]])
     """Return the rank of a page in the navigation, and its group."""
     if page.name == "index" or page.markdown == contents:
         return 0, ""
-    folder = page.folder.name.capitalize() if page.folder else ""
+    folder = page.folder.name.capitalize()
     return listed.get("CHANGELOG" if _version(page) else page.name, (len(listed) + 1, folder))
 
 
@@ -97,6 +126,82 @@ def _page_positions(readme: str) -> dict[str, tuple[int, str]]:
         for name in re.findall(r"\]\((?:[\w.-]+/)*([\w-]+)\.md\)", row):
             positions.setdefault(name, (len(positions) + 1, group))
     return positions
+
+
+def write_site(pages: Sequence[SitePage], out: Path) -> None:
+    """Run Zensical on copies of the pages, and copy its result to `out`."""
+    urls = {
+        path.resolve(): f"{page.name}.md#{anchor_of(heading)}".removesuffix("#")
+        for page in pages
+        for path, heading in page.sources.items()
+    }
+    with TemporaryDirectory() as project:
+        copies = Path(project, "docs")
+        copies.mkdir()
+        shutil.copy(DOCS / "site.css", copies)
+        for page in pages:
+            _copy_page(page, urls, copies)
+        settings = (DOCS / "zensical.yml").read_text("utf-8")
+        config = Path(project, "mkdocs.yml")
+        config.write_text(f"{settings}nav: {json.dumps(_navigation(pages))}\n", "utf-8")
+        subprocess.run([sys.executable, "-m", "zensical", "build"], cwd=project, check=True)
+        shutil.copytree(Path(project, "site"), out, dirs_exist_ok=True)
+
+
+def _navigation(pages: Sequence[SitePage]) -> list[dict]:
+    """Return Zensical's `nav`: tabs, which hold pages or sections of pages."""
+    tabs: list[dict] = []
+    for page in pages:
+        entries = tabs
+        for part in (page.group or "Home").split(": "):
+            heading = part[0].upper() + part[1:]
+            if not entries or heading not in entries[-1]:
+                entries.append({heading: []})
+            entries = entries[-1][heading]
+        entries.append({page.title: f"{page.name}.md"})
+    return tabs
+
+
+def _copy_page(page: SitePage, urls: Mapping[Path, str], copies: Path) -> None:
+    """Write a page and its pictures to the folder `copies`."""
+
+    def converted(match: re.Match[str]) -> str:
+        if match["fence"]:
+            return _code_block(match[0])
+        if match["target"] is None:
+            line = page.markdown[page.markdown.rfind("\n", 0, match.start()) + 1 : match.end()]
+            # GitHub needs `\|` for a pipe in a table, even in code. Zensical shows the backslash.
+            return match[0].replace("\\|", "|") if line.startswith("|") else match[0]
+        if match["image"]:
+            picture = Path(shutil.copy(page.folder / match["target"], copies))
+            return f"![{match['label']}]({picture.name})"
+        url = _link_url(match["target"], page.folder, urls)
+        return f"[{match['label']}]({url})" if url else f"<span>{match['label']}</span>"
+
+    front_matter = "---\nsearch: { exclude: true }\n---\n" if page.is_internal else ""
+    text = front_matter + LINK.sub(converted, page.markdown)
+    (copies / f"{page.name}.md").write_text(text, "utf-8")
+
+
+def _code_block(block: str) -> str:
+    """Make the file name after a block's language its title: `soma title="app.cell"`."""
+    first_line, _, rest = block.partition("\n")
+    opening, _, label = first_line.partition(" ")
+    opening = opening.replace("terminal", "console")  # a session whose output needs a terminal
+    if "." in label:  # other words only label a block for tests
+        opening += f' title="{label}"'
+    return f"{opening}\n{rest}"
+
+
+def _link_url(target: str, folder: Path, urls: Mapping[Path, str]) -> str | None:
+    """Return the URL of a link's target on the site, or None for a file that no page shows."""
+    path, _, anchor = target.partition("#")
+    if not path or ":" in path:
+        return target
+    url = urls.get((folder / path).resolve())
+    if url and anchor and "#" not in url:
+        return f"{url}#{anchor}"
+    return url
 
 
 if __name__ == "__main__":

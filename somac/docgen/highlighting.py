@@ -23,6 +23,8 @@ _SOFT_KEYWORDS = (
 class SomaLexer(RegexLexer):  # type: ignore[misc]  # Pygments has no type hints
     """A lexer that, unlike the compiler's, keeps comments and accepts fragments."""
 
+    name = "Soma"
+    aliases = ("soma", "cell")
     tokens: ClassVar[dict[str, Any]] = {
         "root": [
             (r"//.*|/\*[\s\S]*?\*/", Comment),
@@ -39,10 +41,8 @@ class SomaLexer(RegexLexer):  # type: ignore[misc]  # Pygments has no type hints
 
 def highlighted(code: str, language: str, _attributes: str) -> str:
     """Return a code block as HTML, or "" for an unknown language, as markdown-it expects."""
-    if language == "terminal":  # the manual's name for a session whose output needs a terminal
-        language = "console"
     try:
-        lexer = SomaLexer() if language in ("soma", "cell") else get_lexer_by_name(language)
+        lexer = SomaLexer() if language in SomaLexer.aliases else get_lexer_by_name(language)
     except ClassNotFound:
         return ""
     return str(highlight(code, lexer, HtmlFormatter(nowrap=True)))

@@ -42,9 +42,7 @@ def program_page(program: Program, title: str, access: AccessTable | None = None
         blocks += _cell(program, cell, machines)
     blocks += _types(program)
     markdown = "\n\n".join(block for block in blocks if block)
-    return SitePage(
-        "index", title, markdown, images=False, drawings=tuple(map(render_diagram, machines))
-    )
+    return SitePage(title, markdown, drawings=tuple(map(render_diagram, machines)))
 
 
 def _access(table: AccessTable) -> Iterator[str]:

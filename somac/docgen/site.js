@@ -43,8 +43,3 @@ field.addEventListener("input", () => {
   }
   if (!hits.length) found.textContent = "Nothing found.";
 });
-
-// The navigation is long, so scroll it to the current page.
-const here = pages.querySelector("[aria-current]");
-const list = pages.scrollHeight > pages.clientHeight ? pages : pages.parentElement;
-if (here) list.scrollTop = here.offsetTop - list.offsetTop - list.clientHeight / 2;

@@ -27,7 +27,7 @@ _LINKED_FILES = {
 _NOT_INSTALLED = "contributing/"
 # Both patterns also match code, so that what looks like a heading or a link in it is skipped.
 _HEADING = re.compile(FENCE.pattern + r"|^(?P<level>#+) (?P<title>.+)$", re.MULTILINE)
-_LINK = re.compile(
+LINK = re.compile(
     FENCE.pattern + r"|``.+?``|`[^`\n]+`"
     r"|(?P<image>!)?\[(?P<label>(?:`[^`\n]+`|[^\[\]`])*)\]\((?P<target>[^\s()]+)\)"
 )
@@ -134,7 +134,7 @@ def with_commands(markdown: str, page_name: str) -> str:
             return f"(Picture: {link['label']})"
         return f"{link['label']} ({_directions(link['target'], page)})"
 
-    return _LINK.sub(replacement, markdown)
+    return LINK.sub(replacement, markdown)
 
 
 def _directions(target: str, origin: Page) -> str:

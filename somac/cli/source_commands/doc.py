@@ -38,7 +38,7 @@ def _document(path: str, out: Path) -> int:
         if (table := access_table_of(unit)) is None:
             print_stderr("warning: the page has no access table")
     try:
-        write_site([program_page(unit.program, about.name, table)], out)
+        write_site(program_page(unit.program, about.name, table), out)
     except OSError as error:
         print_error(f"cannot write '{error.filename}': {error.strerror}")
         return 1
