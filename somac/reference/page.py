@@ -98,7 +98,7 @@ def _section(entry: BuiltinDoc) -> str:
     """Render a builtin's heading, signatures, description and example."""
     signatures = "\n\n".join(f"`{signature}`" for signature in entry.signatures)
     result = "\n".join(f"// {line}".rstrip() for line in (entry.result or "null").split("\n"))
-    example = f"```cell\n{entry.example}\n{result}\n```"  # a `soma` block is a whole program
+    example = f"```soma\n{entry.example}\n{result}\n```"
     return f"### `{entry.name}`\n\n{signatures}\n\n{entry.text}\n\n{example}\n"
 
 
