@@ -1,6 +1,7 @@
 """Deliver the messages of lib/mail.cell to an SMTP server."""
 
 import logging
+import re
 import smtplib
 import ssl
 from contextlib import closing, suppress
@@ -13,6 +14,8 @@ from urllib.parse import unquote, urlsplit
 
 TIMEOUT_SECONDS = 20
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
+# The enhanced statuses of RFC 3463 and 7505, and the words of servers that send none.
+BAD_MAILBOX = re.compile(rb"(?i)^5\.(1\.([1236]|10)|2\.[12])\b|no such user|unknown user")
 URL_FORMAT = "MAIL_URL must be smtp://USER:PASSWORD@HOST:PORT or smtps://…, with percent-encoding"
 
 
@@ -50,9 +53,8 @@ def send(url: str, mail: dict[str, str], *, soma_attempt: Any) -> None:
 
 
 def _is_bad_address(code: int, reply: bytes) -> bool:
-    """Return whether a recipient is refused for good. 530 and 5.7.x object to the sender."""
-    enhanced_status = reply.split(b".")[:2]  # its class and subject (RFC 3463)
-    return code >= 500 and code != 530 and enhanced_status != [b"5", b"7"]
+    """Return whether the mailbox is at fault. Any other refusal may concern all of our mail."""
+    return code >= 500 and bool(BAD_MAILBOX.search(reply)) and b"sender" not in reply.lower()
 
 
 def _message(mail: dict[str, str], job_key: str | None) -> EmailMessage:

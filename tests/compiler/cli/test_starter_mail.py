@@ -68,7 +68,14 @@ def test_a_wrong_url_is_explained(url):
 def test_only_a_permanently_refused_recipient_is_not_retried(tmp_path, caplog):
     with running_smtp_server(tmp_path, "plain") as server:
         url = f"smtp://127.0.0.1:{server.server_address[1]}"
-        for reply in ("450 try later", "530 log in first", "554 5.7.1 relay access denied"):
+        for reply in (
+            "450 try later",
+            "530 log in first",
+            "554 5.7.1 relay access denied",
+            "550 relay not permitted",
+            "550 5.1.1 Sender address rejected",
+            "504 5.5.2 Helo command rejected",
+        ):
             server.recipient_reply = reply
             with pytest.raises(smtplib.SMTPRecipientsRefused):
                 send(url)

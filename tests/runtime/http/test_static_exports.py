@@ -111,3 +111,13 @@ def test_an_app_with_further_pages_keeps_its_deep_links(tmp_path):
     frontend = export(tmp_path, "folders")
     (tmp_path / "index.html").write_text('<script src="/app.js"></script>')
     assert received(frontend.respond(navigation("/notes/7"))).status_code == 200
+
+
+@pytest.mark.parametrize(("home", "status"), [("<h1>Prerendered</h1>", 404), ("", 200)])
+def test_sveltekit_may_have_its_fallback_in_404_html(tmp_path, home, status):
+    frontend = export(tmp_path, "sveltekit app")
+    shell = '<script>import("/_app/immutable/a.js")</script>'
+    (tmp_path / "index.html").write_text(home + shell)
+    (tmp_path / "404.html").write_text(shell)
+    response = received(frontend.respond(navigation("/notes/7")))
+    assert (response.status_code, response.text) == (status, shell)

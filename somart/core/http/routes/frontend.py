@@ -112,8 +112,11 @@ class Frontend:
             return True
         index = self._root / INDEX
         with suppress(OSError):
-            if b"<script" in index.read_bytes().lower():  # which may render any path
-                return False
+            home = index.read_bytes()
+            if b"<script" in home.lower():  # which may render any path
+                # Unless SvelteKit has prerendered it, and has written its fallback to 404.html.
+                not_found = (self._root / _NOT_FOUND).read_bytes()
+                return b"_app/immutable/" in not_found and not_found != home
         pages = chain(self._root.glob("*.html"), self._root.glob(f"*/{INDEX}"))
         # Error pages and proofs of ownership have digits: 404.html, google1f2e.html.
         return any(page != index and not re.search(r"\d", page.name) for page in pages)
