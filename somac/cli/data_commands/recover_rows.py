@@ -21,6 +21,7 @@ from ...data.export.backup_lines import BackupLines
 from ...data.export.backup_rows import BackupRows, Batch
 from ...data.export.file_directory import exported_files
 from ...data.import_options import ImportOptions
+from ...data.recovery.cleared_links import cleared_link_warnings, nullable_links
 from ...data.recovery.copied_tables import CopiedTable
 from ...data.recovery.recovery import Recovery
 from ...data.recovery.selection import select_rows
@@ -83,6 +84,7 @@ def _recover(
     with TemporaryDirectory(prefix="soma-import-") as work:
         with progress("migrating a copy"), migrated_copy(backup, spec, Path(work), key) as app:
             tables = trio.run(select_rows, app, unit.program, options, _warn)
+            links = trio.run(nullable_links, app, tables)
         files = Path(work, "files")
         _extract_files(backup, key, tables, files)
         with transport(node, program if is_dry_run else None, key) as call, progress("recovering"):
@@ -93,6 +95,8 @@ def _recover(
                 if recovery.counts and not is_dry_run:
                     report("some rows are stored: run the same command again to resume")
                 raise
+    for warning in cleared_link_warnings(links, recovery.outcomes):
+        _warn(warning)
     return _print_counts(recovery.counts, options.existing, is_dry_run)
 
 

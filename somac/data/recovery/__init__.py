@@ -1,4 +1,4 @@
 """Brings rows back from a backup (design/schemas.md).
 
-Read `recovery` first, then `selection`, `tenant_rows` and `copied_tables`.
+Read `recovery` first, then `selection`, `tenant_rows`, `copied_tables` and `cleared_links`.
 """

@@ -50,6 +50,7 @@ class Recovery:
         self._is_split = False
         self._warnings: set[str] = set()
         self.counts = defaultdict[str, Counter[Outcome]](Counter)
+        self.outcomes: dict[tuple[str, str], Outcome] = {}  # by table and key
         node = send(ImportRequest("begin"))
         if not node.schema:
             raise SomaError("the node's version of Soma cannot recover rows: upgrade it")
@@ -110,6 +111,7 @@ class Recovery:
         if response.failure:
             raise SomaError(response.failure)
         for row, outcome in zip(rows, response.outcomes, strict=True):
+            self.outcomes[row.table, row.key] = outcome
             if outcome != "rejected":
                 self.counts[row.table][outcome] += 1
         for warning in response.warnings:

@@ -335,3 +335,52 @@ def test_a_declared_tenant_enters_new_data_with_its_secrets_and_ids(tmp_path, mo
         assert "recovered 2 rows" in recover("--tenant", "2", "--key-file", key).out
         added = call_soma("eval", node.address, "--write", "--literal", "add()")
         assert added.out == '["secret 2", "secret 3"]\n'
+
+
+LINKED = """
+cell type Order { is_approved: Bool = false }
+cell type Stint { order: Int? }
+cell Shop {
+    memory {
+        orders: Map<Int, Order> [persistent]
+        stints: Map<Int, Stint> [persistent, public, references(order -> orders, set_null)]
+    }
+    policy "orders are open" [public] for order in orders { true }
+    workflow buy(id: Int) [rows(orders)] {
+        step deciding: until orders[id]?.is_approved == true [timeout 7d]
+    }
+    on seed(id: Int) [POST "/seed"] {
+        orders.set(id, {})
+        stints.set(id * 10, { order: id })
+    }
+    on begin(id: Int) [POST "/begin", bypass_policies] { buy(id) }
+    on remove(id: Int) [POST "/remove"] { orders.delete(id) }
+    on look(id: Int) [POST "/look"] { [get_status(id), stints[id * 10]?.order] }
+}
+"""
+
+
+def test_the_advice_on_cleared_links_and_unfinished_runs_works(tmp_path):
+    program, backup = tmp_path / "app.cell", tmp_path / "monday.json"
+    keys = tmp_path / "keys"
+    manifest = f'[package]\nname = "app"\nedition = "2028"\n[auth]\nkeys = "file:{keys}"\n'
+    (tmp_path / "soma.toml").write_text(manifest)
+    key = call_soma("auth", "new", "ann", "--role", "operator", "--keys", keys).check().out.strip()
+    program.write_text(LINKED)
+    with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
+        for order in (7, 8):
+            node.wait_ready().call("seed", id=order)
+        node.call("begin", id=7)
+        call_soma("backup", node.address, "-o", backup).check()
+        node.call("remove", id=7)
+        recover = partial(call_soma, "import", node.address, backup, "--program", program, "--into")
+        warnings = recover("orders").check().err
+        assert "`set_null` has cleared are not recovered: 70 -> 7;" in warnings
+        assert "unfinished runs are not recovered: 7." in warnings
+
+        recover("stints", "--where", "row.order == 7", "--existing", "replace").check()
+        action = {"do": "end run", "cell": "Shop", "workflow": "buy", "run": "7"}
+        ended = node.request("POST", "/__soma/act", action, {"Authorization": f"Bearer {key}"})
+        assert ended.status == 200, ended
+        node.call("begin", id=7)
+        assert node.call("look", id=7) == ["deciding", 7]
