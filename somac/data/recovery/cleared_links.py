@@ -80,6 +80,7 @@ def cleared_link_warnings(
         if len(pairs) > _SHOWN_LINKS:
             shown += f" and {len(pairs) - _SHOWN_LINKS:,} more"
         yield (
-            f"{table}.{field}: links that `set_null` has cleared are not recovered: {shown}; set"
-            f" them again, or recover those rows with --into {table} --where … --existing replace"
+            f"{table}.{field}: links that `set_null` may have cleared are not recovered: {shown};"
+            f" set them again, or recover those rows with --into {table} --where … --existing"
+            " replace, which also undoes their later changes"
         )

@@ -12,6 +12,7 @@ from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.core.schema.model import digest_of, schema_of
 from somart.core.storage.value_codec import encode
+from somart.core.txn.slots.slot import Slot
 from somart.data_commands.recovered_rows import Checks, Outcome
 from somart.data_commands.row_import import ImportRequest, ImportResponse
 
@@ -74,6 +75,20 @@ class Recovery:
             self.counts[row.table]["rejected"] += 1
             self._report(f"rejected: {row.table} {row.key}: {reason}")
         self._send(ImportRequest("end"))
+        for table in tables:
+            self._warn_of_runs(table)
+
+    def _warn_of_runs(self, table: CopiedTable) -> None:
+        keys = table.unfinished_runs
+        if isinstance(table.target, Slot):  # the run of a row that was never lost is intact
+            intact = ("unchanged", "kept")
+            keys = [key for key in keys if self.outcomes.get((table.name, key)) not in intact]
+        if keys:
+            self._warn(
+                f"{table.name}: unfinished runs are not recovered: {', '.join(keys)}. If a row was"
+                " deleted, end its old run and check what that has done before you start it again;"
+                " see `soma explain disaster-recovery#limits-of-a-recovery`"
+            )
 
     def _store(self, rows: Sequence[_Row]) -> dict[_Row, str]:
         """Commit rows, in halves if they are too many. Return the reason for each rejected one."""

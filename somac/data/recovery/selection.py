@@ -50,13 +50,6 @@ async def select_rows(
         if table in linked and isinstance(table.target, Slot) and _has_rows(app, table.target.log):
             remedy = "export the backup with --program, and import them"
             warn(f"the appended records of {table.name} have no keys, and are left out: {remedy}")
-        if table.unfinished_runs:
-            keys = ", ".join(table.unfinished_runs)
-            warn(
-                f"{table.name}: unfinished runs are not recovered: {keys}. A run outlives the"
-                " deletion of its row, so end it and check what it has done before you start it"
-                " again; see `soma explain disaster-recovery#limits-of-a-recovery`"
-            )
     if not root.selected:
         raise SomaError(f"the backup has no such row in {root.name}")
     return [table for table in tables if table.selected]

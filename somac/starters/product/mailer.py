@@ -15,7 +15,9 @@ from urllib.parse import unquote, urlsplit
 TIMEOUT_SECONDS = 20
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 # The enhanced statuses of RFC 3463 and 7505, and the words of servers that send none.
-BAD_MAILBOX = re.compile(rb"(?i)^5\.(1\.([1236]|10)|2\.[12])\b|no such user|unknown user")
+BAD_MAILBOX = re.compile(
+    rb"(?i)^5\.(1\.([12356]|10)|2\.[12])\b|(no such|unknown) user|user unknown"
+)
 URL_FORMAT = "MAIL_URL must be smtp://USER:PASSWORD@HOST:PORT or smtps://…, with percent-encoding"
 
 

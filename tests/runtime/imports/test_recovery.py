@@ -370,12 +370,12 @@ def test_the_advice_on_cleared_links_and_unfinished_runs_works(tmp_path):
     with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
         for order in (7, 8):
             node.wait_ready().call("seed", id=order)
-        node.call("begin", id=7)
+            node.call("begin", id=order)
         call_soma("backup", node.address, "-o", backup).check()
         node.call("remove", id=7)
         recover = partial(call_soma, "import", node.address, backup, "--program", program, "--into")
         warnings = recover("orders").check().err
-        assert "`set_null` has cleared are not recovered: 70 -> 7;" in warnings
+        assert "`set_null` may have cleared are not recovered: 70 -> 7;" in warnings
         assert "unfinished runs are not recovered: 7." in warnings
 
         recover("stints", "--where", "row.order == 7", "--existing", "replace").check()
