@@ -34,7 +34,7 @@ def check_misread_values(context: CheckContext) -> Iterator[Diagnostic]:
     """Check all bodies but the `[native]` ones."""
     bodies = [body for body in context.bodies if not body.native]
     uses = [use for body in bodies for use in builtin_uses(context, body)]
-    has_markup = any(use.name == "markup" for use in uses)
+    has_markup = "markup" in {use.name for use in uses}
     holds_whole_files = not streams_files(context.program)  # else `streamed_files.py` reports them
     for body in bodies:
         yield from _unreachable_defaults(context, body)

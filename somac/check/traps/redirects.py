@@ -21,7 +21,8 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
         if body.native:
             continue
         for use in builtin_uses(context, body):
-            if any(HostFlow(context).reaches(body, to) for to in _unchecked_addresses(use)):
+            addresses = _unchecked_addresses(use)
+            if addresses and any(HostFlow(context).reaches(body, to) for to in addresses):
                 message = "a client can choose the site to which this redirects"
                 fix = 'write `redirect(…, "/")`, which uses "/" for an address on another site'
                 # No edit: it would break a redirect to another site that the program has checked.

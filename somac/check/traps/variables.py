@@ -22,7 +22,7 @@ from .findings import trap
 def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Check the declarations and the literals of Maps in one body."""
     variables = _Variables(context, body)
-    names = Counter(var.name for var in variables.scopes.all_variables)
+    names = Counter([var.name for var in variables.scopes.all_variables])
     for node in context.resolution.nodes(body):
         if type(node) is n.Let and names[node.name] > 1:
             yield from _shadowing_let(variables, node)

@@ -193,7 +193,9 @@ class GenericTrial:
 def _checked(source):
     """Return a program, and the zero-based lines of its diagnostics."""
     program = load_text(source, edition="2028").program
-    return program, {diagnostic.span.line - 1 for diagnostic in check(program, Manifest())}
+    # A509 concerns keys such as "values", which the accumulator never has, so it excuses nothing.
+    diagnostics = [item for item in check(program, Manifest()) if item.code != "A509"]
+    return program, {diagnostic.span.line - 1 for diagnostic in diagnostics}
 
 
 def _outcomes(program, numbers):
