@@ -154,10 +154,9 @@ def _doubled_braces(value: str, offsets: Sequence[int], kept: list[tuple[int, in
 
 def _interpolates_count(node: n.Node) -> bool:
     """Return whether a node is a string in which the `{3}` of `[0-9]{3}` becomes `3`."""
-    parts = node.parts if type(node) is n.Str else ()
-    return any(
+    return type(node) is n.Str and any(
         isinstance(hole, n.Hole) and hole.text.isdigit() and _REPEATABLE.search(before)
-        for before, hole in pairwise(parts)
+        for before, hole in pairwise(node.parts)
         if isinstance(before, str)
     )
 

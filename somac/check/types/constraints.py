@@ -59,7 +59,7 @@ def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _invalid_defaults(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the defaults that their own type rejects. They would bypass its validation."""
-    nodes = (node for cell in context.program.cells for node in context.nodes(cell))
+    nodes = [node for cell in context.program.cells for node in context.nodes(cell)]
     params = {node.span: node for node in nodes if isinstance(node, n.Param) and node.default}
     for param in params.values():
         if problem := _default_problem(param, context.program):

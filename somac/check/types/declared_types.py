@@ -110,8 +110,9 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
     known.update(name for cell in program.all_cells for name in cell.type_params)
     reported = {one.type.span for one in misspellings(program)}
     for node in (node for cell in program.cells for node in context.resolution.written(cell)):
-        is_literal = isinstance(node, n.Record) and node.name not in program.variants
-        if not (isinstance(node, n.TypeRef) or (isinstance(node, n.Record) and is_literal)):
+        if not isinstance(node, n.TypeRef | n.Record):
+            continue
+        if isinstance(node, n.Record) and node.name in program.variants:
             continue
         if node.name not in known and node.span not in reported:
             reported.add(node.span)
