@@ -87,6 +87,13 @@ def find_sections(query: str) -> list[Section]:
     return list(unique.values())
 
 
+def is_only_mentioned(query: str, best: Section) -> bool:
+    """Return whether the best section for a query has it only in its text, and not as a subject."""
+    ranked = _search(bare_word(query))
+    is_first = bool(ranked) and ranked[0] == (Relevance.IN_TEXT, best)
+    return is_first and query not in _SYNONYMS and not declared_sections(bare_word(query))
+
+
 def _search(query: str) -> list[tuple[Relevance, Section]]:
     """Rank the sections that have the query. `serve.port` is `port` where `[serve]` occurs."""
     sections = _searched_sections()

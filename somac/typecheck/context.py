@@ -391,7 +391,9 @@ class BodyContext:
         first = owner.options[0]
         shown = quoted(subject) if subject else first.name or str(first)
         message = f"'{shown}' has no field '{name}'"
-        if near is None:
+        if name == f"-{near}":
+            self.report(FIELD, node, message, f'write `"{near}", "desc"` for the descending order')
+        elif near is None:
             fields = ", ".join(self.declarations.fields(first) or ())
             self.report(FIELD, node, message, f"use one of its fields: {fields}")
         elif self.flow.reachable:

@@ -6,7 +6,7 @@ intended.
 
 from __future__ import annotations
 
-from ...frontend.catalogue.builtins import Builtin
+from ...frontend.catalogue.builtins import BUILTINS, Builtin
 from ...frontend.catalogue.slot_operations import SlotOperation
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.nodes import Node
@@ -24,9 +24,18 @@ INSTEAD: dict[str, str] = {
     "concat": 'join more than two values with `+` or interpolation: "{a}{b}{c}"',
     **dict.fromkeys(("min", "max"), "nest the calls for more than two values"),
     "range": "use `filter` to skip values",
-    "format_date": "the format is always YYYY-MM-DD",
+    "format_date": "the format is always YYYY-MM-DD, and `format_time` takes another",
     "get": DEFAULT,
     "nth": DEFAULT,
+    "today": "write `date(utc_now(), zone)` for the date in a zone",
+    "enumerate": "it counts from 0, so add the start to each index",
+    "trim": 'remove other characters with a pattern, as in `regex_replace(text, "^x+|x+$", "")`',
+    "replace": "it replaces all occurrences; `join(split(text, old, 2), new)` replaces the first",
+    **{
+        name: 'put flags into the pattern, as in "(?i)abc"'
+        for name, builtin in BUILTINS.items()
+        if builtin.family == "regular expressions"
+    },
 }
 """Suggestions for functions that take an extra argument in other languages."""
 
@@ -50,7 +59,10 @@ def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | 
         what = f"map() requires an even number of arguments (key-value pairs), got {got}"
     else:
         what = f"{name}() takes key-value pairs, but the last key has no value"
-    return _error(what, node, f"add a value for the last key of `{name}(…)`, or remove the key")
+    fix = f"add a value for the last key of `{name}(…)`, or remove the key"
+    if name == "response":
+        fix = 'pass each header as two arguments: `response(200, body, "Content-Type", "text/csv")`'
+    return _error(what, node, fix)
 
 
 def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
@@ -91,10 +103,9 @@ def method_arity_error(name: str, got: int, node: Node) -> Diagnostic | None:
 
 def too_many_arguments(shown: str, name: str, takes: str, node: Node) -> Diagnostic:
     """Return a too-many-arguments error. `shown` is the callee as written, `name` its real name."""
-    more = f"; {INSTEAD[name]}" if name in INSTEAD else ""
-    return _error(
-        f"{shown}() {takes}", node, f"remove the extra arguments, which are ignored{more}"
-    )
+    # Removing an argument that has a meaning elsewhere would silently give another result.
+    fix = INSTEAD.get(name, "remove the extra arguments, and do what they were for in another way")
+    return _error(f"{shown}() {takes}", node, fix)
 
 
 def _arguments(count: int) -> str:

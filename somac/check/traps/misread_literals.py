@@ -20,6 +20,8 @@ _LOOKS_LIKE_REGEX = re.compile(r"\\[sdwSDW][+*]|^\\[sdwSDW]$|\[\^?(a-z|A-Z|0-9)|
 _IN_SLASHES = re.compile(r"/[^/]+/(i|g|gi|ig|gm)|/\^.*/[a-z]*")
 _ASCII_WORDS = re.compile(r"\\[wW]")
 _WORD_AT_EDGE = re.compile(r"^\(*(\\b|\[?\\w)|(\\b|\\w[^\]()]*\]|\\w)[+*)]*$")
+_ANY_LETTER = r"(?:\\p\{?L[ul]?\}?|[^\x00-\x7f])"
+_BOUNDARY_AT_ANY_LETTER = re.compile(rf"\\b[(\[]*{_ANY_LETTER}|{_ANY_LETTER}[+*)\]]*\\b")
 _FOREIGN_GROUP = re.compile(r"\\[1-9]|\\g<|(?<!\$)\$&")
 _INTERPOLATED_GROUP = re.compile(r"(?<!\$)\$\{[0-9]\}\w")
 _NO_SEPARATOR = re.compile(r"[A-Za-z][A-Za-z_-]+|[$€£¥%]")
@@ -36,6 +38,7 @@ def check_misread_literals(context: CheckContext, body: Body) -> Iterator[Diagno
         if use.name.startswith("regex_"):
             yield from _foreign_regex(use)
             yield from _ascii_words(use)
+            yield from _ascii_boundary(use)
         elif use.name in ("split", "replace") and _LOOKS_LIKE_REGEX.search(_text(use, 1)):
             message = f"`{use.name}` searches for exactly this text, not for a pattern"
             yield trap("A503", message, use.args[1], f"call `regex_{use.name}`")
@@ -102,6 +105,13 @@ def _ascii_words(use: BuiltinUse) -> Iterator[Diagnostic]:
         opening = "[^" if escape[0] == r"\W" else "["
         explicit = f"{opening}0-9A-Za-z_]"
         fix = rf"match `{opening}\pL\pM\pN_]` for words of any language, or `{explicit}` for ASCII"
+        yield trap("A508", message, use.args[1], fix)
+
+
+def _ascii_boundary(use: BuiltinUse) -> Iterator[Diagnostic]:
+    if _BOUNDARY_AT_ANY_LETTER.search(_text(use, 1).replace("\\\\", "/")):
+        message = r'`\b` knows only ASCII letters, so it finds the end of "café" after "caf"'
+        fix = r"remove `\b`: `\pL+` finds whole words, and `(?:^|\PL)` matches before one"
         yield trap("A508", message, use.args[1], fix)
 
 

@@ -137,6 +137,8 @@ def interpolation_fix(hole: n.Hole) -> str:
     """Return how to get the value of an interpolation that is not evaluated."""
     if found := re.fullmatch(r"\s*(.+):,?\.(\d+)f\s*", hole.text):
         return f"write `{{format_number({found[1]}, {found[2]})}}`"
+    if padded := re.fullmatch(r"\s*(.+):0(\d+)d?\s*", hole.text):
+        return f'write `{{pad_start({padded[1]}, {padded[2]}, "0")}}`'
     if hole.expr is None:
         return f"write one expression between the braces, or {_LITERAL}"
     return 'use edition 2028, or interpolate a variable; `require` needs a status: `else 409 "…"`'

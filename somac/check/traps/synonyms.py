@@ -337,7 +337,7 @@ _BUILTINS: dict[str, tuple[str, Callable[[BuiltinUse], Edit | None]]] = {
     "pluck": ("map(row => row.field)", _pluck),
     "filter_by": ("filter(row => …)", _by_field),
     "count_by": ("count(row => …)", _by_field),
-    "now": ("now_ms()", _now),
+    "now": ("idiv(now_ms(), 1000)", _now),
     "format_date": ("format_time", _format_date),
     "top": _renamed("take"),
     "ln": _renamed("log"),

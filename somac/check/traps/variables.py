@@ -113,13 +113,12 @@ def _looks_accumulated(variables: _Variables, let: n.Let, outer: Var) -> bool:
 
 
 def _keeps_start(variables: _Variables, let: n.Let, outer: Var) -> bool:
-    """Return whether `outer` only ever has a literal, yet is read both up to `let` and after it."""
+    """Return whether `outer` only ever has a literal, yet is read after `let`."""
     declarations = (x for x in walk(variables.root) if isinstance(x, n.Let))
     start = next((x.value for x in declarations if variables.scopes.var(x) is outer), None)
     if outer.writes != 1 or not isinstance(start, n.Int | n.Float | n.Bool | n.Str | n.ListLit):
         return False
-    offsets = [read.span.start for read in variables.reads(outer, variables.root)]
-    return bool(offsets) and min(offsets) < let.span.end <= max(offsets)
+    return any(read.span.start >= let.span.end for read in variables.reads(outer, variables.root))
 
 
 def _literal_key(

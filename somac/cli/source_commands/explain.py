@@ -11,7 +11,13 @@ from ...frontend.catalogue.annotations import describe_targets, meanings_of
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.syntax.foreign_syntax import library_hint
 from ...reference.entries import entries
-from ...reference.lookup import bare_word, declared_sections, find_sections, known_words
+from ...reference.lookup import (
+    bare_word,
+    declared_sections,
+    find_sections,
+    is_only_mentioned,
+    known_words,
+)
 from ...reference.manual import CONTENTS, Section, sections_of, subsections_of, with_commands
 from ...reference.page import format_entry
 from ..base.terminal import print_error, print_stderr, print_stdout
@@ -32,6 +38,8 @@ def explain_word(query: str) -> int:
     elif word in BUILTINS and not declared_sections(word):
         print_stdout(f"`{word}` is not implemented, so a call fails. See `soma explain python`.")
     elif sections := find_sections(query):
+        if is_only_mentioned(query, sections[0]):
+            print_stdout(f"No name or topic is called '{query}'. This section mentions it:\n")
         _print_markdown(_article(word, sections))
     elif hint := library_hint(word):
         print_stdout(f"`{word}` is no builtin: {hint.message}. For example, `{hint.example}`.")

@@ -512,6 +512,10 @@ round(number: Number, places: Int) -> Number
 """
 
 FURTHER_FORM_ROWS = """
+[core]
+to_int(text: PlainString, base: Int) -> Int?
+    -     E-C
+
 [numbers]
 min(items: List) -> Any
     one   E-C

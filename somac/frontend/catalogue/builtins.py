@@ -268,7 +268,12 @@ REDIRECT_WITHOUT_FALLBACK = parse_row(REDIRECT_WITHOUT_FALLBACK_ROW, "responses"
 
 FURTHER_FORMS = {builtin.name: builtin for builtin in _parse_table(FURTHER_FORM_ROWS)}
 """`max(items)` and the like. Before edition 2028, these calls fail or ignore an argument."""
-_FURTHER_FUNCTIONS = {"min": "min_item", "max": "max_item", "split": "split_limited"}
+_FURTHER_FUNCTIONS = {
+    "min": "min_item",
+    "max": "max_item",
+    "split": "split_limited",
+    "to_int": "to_int_in_base",
+}
 
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""

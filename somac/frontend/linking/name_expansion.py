@@ -37,6 +37,7 @@ from ..expansion.constants import Constants, ConstantScope
 from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..expansion.named_arguments import InvalidArguments, in_position, named_arguments
 from ..expansion.request_arguments import omits_request
+from ..expansion.time_formats import TAKE_TIME_FORMAT, with_default_zone
 from ..expansion.value_names import value_names
 from ..expansion.variant_names import VariantNames
 from ..program import Program, bare_name, handlers_of, sections, slots_of
@@ -215,6 +216,8 @@ class _CellRewriter:
             return self._qualified(node, node.args)
         if isinstance(node, n.Call) and self._may_be_builtin(node):
             node = with_literal_pattern(node)
+            if node.name in TAKE_TIME_FORMAT and self.program.has.further_arguments:
+                node = with_default_zone(node, is_piped=node.span in self.piped)
         if isinstance(node, n.Pipe) and node.right == n.Name("from_json"):
             return replace(node, right=self._call(n.Call("from_json", (), span=node.right.span)))
         if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ...frontend import nodes as n
+from ...frontend.expansion.time_formats import TAKE_TIME_FORMAT
 from ...frontend.text_edits import Edit
 from ...resolve.code.call_syntax import is_plain, options
 from ..context import BodyContext
@@ -20,6 +21,7 @@ from .builtin_arguments import is_caught
 from .literal_parsers import COMPUTED, PARSERS, literal_problem
 
 _DAY_MS = 86_400_000
+_LOCAL_TIME = re.compile(r"[T ]\d\d:\d\d(:\d\d)?$")
 _LOOKAROUND = re.compile(r"(?<!\\)\(\?<?[=!]")
 
 
@@ -32,6 +34,10 @@ def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> N
         case [_, n.Duration(ms) as amount, *_] if name in ("add_days", "add_months") and ms:
             message = f"`{name}` takes a count, but this duration is the number {ms}"
             _report(context, amount, message, "write the number without a unit", [])
+        case [n.Str(parts=(_, *_, str(end))) as text] if name == "datetime":
+            if _LOCAL_TIME.search(end):
+                fix = 'add a zone, as in `datetime(…, "Europe/Berlin")`'
+                _report(context, text, "this time has no offset, so the call fails", fix, [])
         case [_, n.Str() as pattern, *_] if name.startswith("regex_"):
             sample = "".join(part if isinstance(part, str) else "…" for part in pattern.parts)
             if _LOOKAROUND.search(sample):  # no interpolated value makes it valid
@@ -42,7 +48,7 @@ def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> N
     argument = args[position]
     fix = f"correct the value; `soma explain {name}` describes the parameters"
     edits = []
-    if name in ("format_time", "parse_time") and position == 1 and "%" in str(values[1]):
+    if name in TAKE_TIME_FORMAT and position == 1 and "%" in str(values[1]):
         fix = f'the zone comes before the format: `{name}(…, "UTC", "{values[1]}")`'
         if len(args) == 2:
             edits.append(Edit(argument.span.start, argument.span.start, '"UTC", '))

@@ -54,8 +54,8 @@ def _parsers(name: str, values: Sequence[Any]) -> Iterator[tuple[int, Parser]]:
     match name, values:
         case "date", [int(), int(), int()]:
             yield 0, _call(_HERE, *values[1:])
-        case ("date" | "filter_by", [_, _, _]) | ("html", [_]):
-            pass  # the form without a zone, an operator or a status
+        case ("date" | "filter_by", [_, _, _]) | ("html", [_]) | ("from_json", [_]):
+            pass  # the form without a zone, an operator, a status or a type
         case "datetime", [str(), _]:
             yield 0, _call(_HERE, "UTC")
             yield 1, _zone
@@ -141,6 +141,22 @@ def _limit(name: str, limit: Any) -> None:
         raise ValueError(f"{name}: the limit is the number of parts, so one split needs 2")
 
 
+def _json(name: str, text: Any) -> None:
+    from somart.core.values.json_codec import InvalidJSON, parse_json
+
+    try:
+        if type(text) is str:
+            parse_json(text)
+    except InvalidJSON as error:
+        raise ValueError(f"{name}: not valid JSON: {error}") from None
+
+
+def _base(_name: str, base: Any) -> None:
+    from somart.core.std.conversions import to_int_in_base
+
+    to_int_in_base("0", base)
+
+
 def _status(name: str, status: Any) -> None:
     if not re.fullmatch(r"[2-5][0-9][0-9]", str(status)):
         raise ValueError(f"{name}: the first argument is a status from 200 to 599")
@@ -218,6 +234,8 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "new_form": {2: _zone},
     "decimal": {0: _decimal, 1: _places, 2: lambda name, rounding: _places(name, 0, rounding)},
     "round": {1: _places},
+    "to_int": {1: _base},
+    "from_json": {0: _json},
     "format_number": {1: _places, 2: _number_options},
     "hmac": {2: _call("", "", _HERE), 3: _call("", "", None, _HERE)},
     "to_csv": {1: _call([], _HERE)},

@@ -1,19 +1,22 @@
-"""Finds environment variables and optional settings that may end up in a string as "null"."""
+"""Finds optional settings, parameters and fields that may end up in a string as "null"."""
 
 from __future__ import annotations
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.declarations.settings import setting_read
 from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import HandlerCall, Resolution
 from ..context import BodyContext, quoted
+from ..findings import ARGUMENT_AS_TEXT
 
 _STEPS = 4
 """The number of variables, defaults and helpers through which a value is followed."""
 
 
 def check_formatted(context: BodyContext, node: n.Node) -> None:
-    """Report a part of a string that comes from the environment and may be `()`."""
+    """Report a part of a string that may be `()`, if a declaration or the environment says so."""
     found, narrowing = context.type(node), context.narrowing
     if not found.absence or context.body.is_test or narrowing.holds(narrowing.path(node)):
         return
@@ -21,6 +24,34 @@ def check_formatted(context: BodyContext, node: n.Node) -> None:
         message = f"`{quoted(node)}` may be unset, but is used in a string"
         fix = "declare a required `setting NAME: String`, test for `()`, or use `??`"
         context.trap("A455", node, found, message, fix)
+    elif context.has.trap_errors and _is_declared_optional(context, node):
+        message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
+        fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
+        if not _is_printed(context, node):
+            context.trap(ARGUMENT_AS_TEXT, node, found, message, fix)
+
+
+def _is_declared_optional(context: BodyContext, node: n.Node) -> bool:
+    """Return whether this is a parameter or a record's field of type `T?`, and not a lookup."""
+    match node:
+        case n.Name(name):
+            var, handler = context.scopes.var(node), context.body.handler
+            if var is None or var.origin != "param" or handler is None:
+                return False
+            return any(param.name == name and param.type.optional for param in handler.params)
+        case n.Field(target, name):
+            record = context.type(target)
+            fields = context.declarations.fields(record) if record.name else None
+            return fields is not None and name in fields and bool(fields[name].absence)
+    return False
+
+
+def _is_printed(context: BodyContext, node: n.Node) -> bool:
+    """Return whether an expression is part of a line of the log, where "null" is informative."""
+    prints = (
+        call for call in calls(context.resolution.nodes(context.body)) if call.name == "print"
+    )
+    return any(part is node for call in prints for part in walk(call))
 
 
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:

@@ -71,7 +71,7 @@ class Behaviours:
     rare_builtin_names: Since2028
     """A handler may have the name of a rarely used builtin, such as `load`."""
     further_arguments: Since2028
-    """`min` and `max` take a List, and `split` a limit."""
+    """`min` and `max` take a List, `split` a limit, `to_int` a base, and a time format no zone."""
     bool_conditions: Since2028
     """A condition must be a Bool."""
     total_matches: Since2028

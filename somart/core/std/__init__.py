@@ -90,7 +90,17 @@ from .containers.row_queries import (
     sort_by,
     sum_by,
 )
-from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
+from .conversions import (
+    decimal,
+    from_json,
+    is_type,
+    to_float,
+    to_int,
+    to_int_in_base,
+    to_json,
+    to_string,
+    type_of,
+)
 from .conversions import print_ as print
 from .csv.csv_format import from_csv, to_csv, typed_from_csv
 from .environment import env

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 import sys
 from decimal import Decimal
 
@@ -13,9 +14,17 @@ from ..values.decimals import checked, parse_decimal, rounded
 from ..values.json_codec import from_json as _from_json
 from ..values.json_codec import to_json as _to_json
 from ..values.number_coercion import as_int, string_to_int
-from ..values.numbers import TOO_MANY_DIGITS, has_too_many_digits, int_to_float, parse_float
+from ..values.numbers import (
+    MAX_DIGITS,
+    TOO_MANY_DIGITS,
+    has_too_many_digits,
+    int_to_float,
+    parse_float,
+)
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value, type_name
+
+_DIGITS_OF_ANY_BASE = re.compile(r"[+-]?[0-9A-Za-z]+")
 
 
 def print_(*values: Value) -> Value:
@@ -42,6 +51,22 @@ def to_int(v: Value, *_: Value) -> Value:
             raise invalid_value(f"to_int: {TOO_MANY_DIGITS}")
         return string_to_int(v)
     return as_int(v, "to_int") if kind in (float, bool, Decimal) else None
+
+
+def to_int_in_base(digits: Value, base: Value) -> int | None:
+    """Read digits such as "ff" in a base. Return `()` for any other String."""
+    if type(digits) is not str:
+        raise type_error(f"to_int(text, base) takes a String, got {excerpt(digits)}")
+    if type(base) is not int or not 2 <= base <= 36:
+        raise invalid_value(f"to_int: the base is an Int from 2 to 36, got {excerpt(base)}")
+    if not _DIGITS_OF_ANY_BASE.fullmatch(digits):  # Python would also read spaces and `_`
+        return None
+    if len(digits) * math.log10(base) > MAX_DIGITS:
+        raise invalid_value(f"to_int: {TOO_MANY_DIGITS}")
+    try:
+        return int(digits, base)
+    except ValueError:
+        return None
 
 
 def to_float(v: Value, *_: Value) -> Value:

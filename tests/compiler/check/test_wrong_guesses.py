@@ -11,14 +11,14 @@ from somart import App
 from somart.core.errors import SomaError, error_status
 from tests.support.programs import compile_text, load_program
 
-PROGRAM = """cell type User { name: String, team: String }
+PROGRAM = """cell type User { name: String, team: String, email: String? }
 const ZONE = "Berlin"
 cell A {
-    on f(s: String, xs: List<Int>, m: Map<String, Int>, users: List<User>) {
+    on f(s: String, xs: List<Int>, m: Map<String, Int>, users: List<User>, nickname: String?) {
         %s
     }
 }"""
-ARGUMENTS = ["(", [1, 2], {}, [{"name": "ann", "team": "red"}]]
+ARGUMENTS = ["(", [1, 2], {}, [{"name": "ann", "team": "red", "email": None}], None]
 
 
 def diagnostics(text):
@@ -65,6 +65,13 @@ def result(text):
         ("A506", "let t = 0\nfor x in xs { if x > t { let t = x\nprint(t) } }\nt"),
         ("A508", r'regex_find_all(s, "\\w+")'),
         ("A508", r'regex_find(s, "#(\\w+)")'),
+        ("A508", r'regex_find_all(s, "\\b\\pL+\\b")'),
+        ("A508", r'regex_test(s, "\\bcafé\\b")'),
+        ("A506", "let seen = false\nfor x in xs { let seen = true\nprint(seen) }\nseen"),
+        ("A502", '"Hello {nickname}"'),
+        ("A502", 'map(users, u => "{u.name} <{u.email}>")'),
+        ("A503", 'datetime("{today()} 09:00")'),
+        ("A503", "to_int(s, 64)"),
         ("A504", "xs[len(s)] ?? 0"),
         ("A504", 's[0] ?? ""'),
         ("A509", 'let all = {}\nall = { ...all, "{s}": 1 }\nall.keys'),
@@ -91,6 +98,8 @@ def test_a_wrong_guess_gets_one_warning(code, body):
         'let zone = ""\nzone = s\ndate(0, zone) + 2d',
         "m[s] ?? xs.get(0) ?? 0",
         "[(), 1][0] ?? 0",
+        'print("{nickname}")\nif nickname == () { "{m[s]}" } else { "{nickname}" }',
+        '[datetime("{s} 09:00", s), datetime("{s}T09:00:00+01:00")]',
         r'[regex_test(s, "\\w+"), regex_find(s, "<(\\w+)>"), regex_split(s, "\\b\\d\\b")]',
         'regex_test(replace(s, "[name]", "."), "/static/img")',
         "let total = sum(xs)\nreturn { ...m, total: len(xs), all: total }",
@@ -111,7 +120,7 @@ def test_similar_code_that_is_right_gets_none(body):
 @pytest.mark.parametrize(
     ("body", "expected"),
     [
-        ('format_time(0, "%Y")', "1970"),
+        ('let layout = "%Y"\nformat_time(0, layout)', "1970"),
         ("date(2028, 1, 1) + 1", "2028-01-02"),
         ("xs[5] ?? 7", 7),
         ("drop(xs, 2)[-1] ?? 7", 7),
@@ -175,6 +184,7 @@ def test_a_file_as_a_response_gets_a_warning(body, is_fixed):
         ('format_time(0, if s == "" { "UTC" } else { %s })', "ZONE", "s"),
         ("regex_test(s, %s)", '"(?={s})"', '"a{s}"'),
         ("add_days(today(), %s)", "2d", "len(s) * 9999999"),
+        ("from_json(%s)", '"[1"', "s"),
         ("date(%s)", '"01.02.2028"', "s"),
         ("today() - %s", "1", "len(s)"),
         ("decimal(1, 2, %s)", '"nearest"', "s"),
@@ -215,6 +225,22 @@ def test_the_status_blames_whoever_chose_the_rejected_value(body, status):
     with pytest.raises(SomaError, match=r"date:|Date|distinct|sort_by") as failure:
         App(compile_text(text)).call("A", "f", ["Paris", 2, None])
     assert error_status(failure.value) == status
+
+
+@pytest.mark.parametrize(
+    ("call", "advice", "followed", "intended"),
+    [
+        ('trim("xax", "x")', "regex_replace", 'regex_replace("xax", "^x+|x+$", "")', "a"),
+        ('replace("aa", "a", "b", 1)', "split", 'join(split("aa", "a", 2), "b")', "ba"),
+        ('regex_test("A", "a", "i")', "(?i)", 'regex_test("A", "(?i)a")', True),
+        ('"{s:03d}"', 'pad_start(s, 3, "0")', '"{pad_start(7, 3, "0")}"', "007"),
+        ('sort_by(users, "-name")', '"name", "desc"', 'len(sort_by(users, "name", "desc"))', 1),
+    ],
+)
+def test_an_argument_with_a_meaning_elsewhere_is_not_just_dropped(call, advice, followed, intended):
+    (error,) = diagnostics(PROGRAM % call)
+    assert advice in error.fix
+    assert result(PROGRAM % followed) == intended
 
 
 def test_each_pattern_format_zone_and_option_has_a_parser():

@@ -85,6 +85,7 @@ VALID = {
     "status": "200",
     "fallback_or_status": '"/"',
     "limit": "2",
+    "base": "16",
     "method": '"GET"',
     "url": '"http://host.invalid"',
     "link.address": '"host.invalid:1"',

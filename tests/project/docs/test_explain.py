@@ -143,6 +143,11 @@ def test_an_unknown_word_is_an_error_with_a_way_out(query):
 
 
 @pytest.mark.slow
+def test_a_mere_mention_is_announced_as_one(explain):
+    assert explain("percentile").startswith("No name or topic is called 'percentile'")
+    assert not explain("backup").startswith("No name")
+
+
 def test_every_link_leads_somewhere(explain):
     text = "\n".join(explain(page.address) for page in pages().values())
     assert re.findall(r"\]\(\S*(?:\.md|#)\S*\)", text) == []

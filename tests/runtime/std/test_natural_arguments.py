@@ -20,6 +20,9 @@ RESULTS = {
     "max([1, 2.5, ()])": 2.5,
     "min([date(2028, 2, 1), date(2028, 1, 9)])": "2028-01-09",
     "_most()": 3,
+    '["fF", "-10", "g", "1_0", ""] |> map(x => to_int(x, 16))': [255, -16, None, None, None],
+    '[format_time(0, "%Y"), date(2028, 1, 3) |> format_time("%d %b")]': ["1970", "03 Jan"],
+    '[parse_time("02.01.1970", "%d.%m.%Y"), 0 |> format_time("+01:00", "%H")]': [86400000, "01"],
     'regex_replace("a", "(a)", "${{1}}x")': "ax",
     "let m: Map<String, Any> = {}\n"
     'for w in ["keys", "len"] { m = { ...m, "{w}": 7 } }\n(m.keys, m.len)': [
@@ -77,6 +80,12 @@ def test_the_natural_calls_have_no_diagnostics():
 def test_a_misuse_is_reported(code, body):
     text = f'cell A {{ on f(numbers: List<Int>, text: String) [GET "/"] {{ {body} }} }}'
     assert [d.code for d in check(load_program(text), Manifest())] == [code]
+
+
+def test_a_computed_zone_never_becomes_a_format():
+    app = App(compile_text("cell A { on f(zone: String) { format_time(0, zone) } }"))
+    with pytest.raises(SomaError, match="unknown time zone"):
+        app.call("A", "f", ["%Y"])
 
 
 def test_shuffle_reaches_each_order_and_keeps_its_argument():
