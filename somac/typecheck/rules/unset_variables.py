@@ -27,7 +27,7 @@ def check_formatted(context: BodyContext, node: n.Node) -> None:
     elif context.has.trap_errors and _is_declared_optional(context, node):
         message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
         fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
-        if not _is_printed(context, node):
+        if _becomes_text(context, node):
             context.trap(ARGUMENT_AS_TEXT, node, found, message, fix)
 
 
@@ -46,12 +46,12 @@ def _is_declared_optional(context: BodyContext, node: n.Node) -> bool:
     return False
 
 
-def _is_printed(context: BodyContext, node: n.Node) -> bool:
-    """Return whether an expression is part of a line of the log, where "null" is informative."""
-    prints = (
-        call for call in calls(context.resolution.nodes(context.body)) if call.name == "print"
-    )
-    return any(part is node for call in prints for part in walk(call))
+def _becomes_text(context: BodyContext, node: n.Node) -> bool:
+    """Return whether this is in a plain string. Markup omits `()`, and a log should show it."""
+    body_calls = calls(context.resolution.nodes(context.body))
+    exempt = (call for call in body_calls if call.name in ("markup", "print"))
+    is_exempt = any(part is node for call in exempt for part in walk(call))
+    return id(node) in context.interpolated and not is_exempt
 
 
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:

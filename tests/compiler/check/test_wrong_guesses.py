@@ -99,6 +99,7 @@ def test_a_wrong_guess_gets_one_warning(code, body):
         "m[s] ?? xs.get(0) ?? 0",
         "[(), 1][0] ?? 0",
         'print("{nickname}")\nif nickname == () { "{m[s]}" } else { "{nickname}" }',
+        """[markup("<p title='{nickname}'>"), to_string(nickname)]""",
         '[datetime("{s} 09:00", s), datetime("{s}T09:00:00+01:00")]',
         r'[regex_test(s, "\\w+"), regex_find(s, "<(\\w+)>"), regex_split(s, "\\b\\d\\b")]',
         'regex_test(replace(s, "[name]", "."), "/static/img")',
