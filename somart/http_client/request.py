@@ -35,6 +35,8 @@ from .multipart import parts_of
 from .streaming import StreamSink
 
 CALL = "http_request(method, url, options)"
+_FAULTS_OF_URL = (Cause.NOT_PUBLIC, Cause.BAD_URL, Cause.SCHEME)
+"""No retry cures these. A trusted URL is retried anyway, since a deploy may correct it."""
 _BODIES = {
     "json": "application/json",
     "form": "application/x-www-form-urlencoded",
@@ -60,7 +62,7 @@ async def http_request(*args: Value) -> Value:
     except HTTPFailure as failure:
         why = _MESSAGES.get(failure.cause, "{}").format(failure)
         error: dict[str, Value] = {"status": 0, "error": f"{redacted(url)}: {why}"}
-        if failure.cause is Cause.NOT_PUBLIC:
+        if request.is_untrusted and failure.cause in _FAULTS_OF_URL:
             error["retry"] = False
         return returned_error(error)
     body = response.body

@@ -108,6 +108,22 @@ def test_a_node_serves_the_front_end(project, soma, tmp_path, is_built):
 
 
 @pytest.mark.slow
+def test_an_error_handler_leaves_the_404_page_of_an_exported_site(project, cell, tmp_path):
+    shaping = "cell Errors { on shaped(error: Map) [error_handler] { { code: error.kind } } }"
+    cell(PROGRAM + shaping, "project/app.cell", None)
+    for name in ("404.html", "about.html"):
+        cell(name, f"project/web/{name}", None)
+    server = Server(SERVE, tmp_path, tmp_path / "data")
+    try:
+        with httpx.Client(base_url=server.url, headers=NAVIGATION) as client:
+            page, missing_route = client.get("/nope"), client.get("/api/nope")
+    finally:
+        server.stop()
+    assert (page.status_code, page.text) == (404, "404.html")
+    assert missing_route.json() == {"code": "not_found"}
+
+
+@pytest.mark.slow
 def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
     cell(f"setting KEY: String [secret]\n{PROGRAM}", edition=None)
     cell(f'{MANIFEST}[auth]\nsecret = "env:UNSET"\n', "soma.toml", None)

@@ -68,6 +68,11 @@ def test_a_name_with_an_internal_address_is_rejected(internet, addresses):
     assert internet.connections == []
 
 
+@pytest.mark.parametrize("url", ["https://", "https://a.test:abc/", "ftp://a.test/"])
+def test_a_malformed_url_is_not_retried(internet, url):
+    assert internet.run(post, url)["retry"] is False
+
+
 def test_the_connection_goes_to_the_checked_address_and_past_any_proxy(internet, monkeypatch):
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", "http://proxy.test")

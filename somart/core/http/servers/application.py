@@ -296,7 +296,8 @@ class ProgramSite(ABC):
                 response = await self._system_page(route.name, request, local, sender)
             elif isinstance(route, StaticFile):
                 response = self.routing.static.respond(route.name, request)
-            elif route.status == 404 and self.errors.has_handler:
+            elif route.status == 404 and self.errors.has_handler and not route.application:
+                # A response with an application is the front end's own page for this status.
                 raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
             else:
                 response = route
