@@ -146,7 +146,7 @@ def installed_and_served(project, storage, smtp):
     shutil.rmtree(project)
     share_bytecode(site)
     url, log = f"http://localhost:{port}", site / "node.log"
-    environment = os.environ | {"SITE_URL": url, "OPERATORS": OLGA, "MAIL_URL": smtp.url}
+    environment = os.environ | {"SITE_URL": f"{url}/", "OPERATORS": OLGA, "MAIL_URL": smtp.url}
     environment["SSL_CERT_FILE"] = str(smtp.certificate)
     with log.open("w") as output:
         words = [sys.executable, "-m", "notebook", "-p", str(port), *storage]
@@ -216,6 +216,11 @@ def edit_at_once(ann, bob):
     submit(bob, "Save", {})
     assert "An hour of work" in bob.locator("li", has_text="Plan B").inner_text()
 
+    ann.evaluate("() => { window.confirm = (text) => { window.question = text; }; }")  # declines
+    ann.locator("li", has_text="Corrected").get_by_role("button", name="Delete").click()
+    ann.get_by_role("heading", name="Plan B").wait_for()
+    assert "Somebody else has just changed it" in ann.evaluate("window.question")
+
 
 def change_credentials(product, bob):
     bob.get_by_role("link", name=BOB).click()
@@ -225,6 +230,9 @@ def change_credentials(product, bob):
     submit(bob, "Change password", {"New password": "oolong-tea"})
     bob.get_by_text("Your password has changed").wait_for()
     submit(bob, "Change address", {"New email": ROBERT, "Password": "oolong-tea"})
+    other_device = product.visitor()
+    other_device.goto("/email")
+    other_device.get_by_text("Log in with your old address first").wait_for()
     product.follow_link(bob, ROBERT, "Confirm", "Confirm", {})
     wait_until(lambda: product.mail(BOB, ROBERT), "the old address is told")
     bob.get_by_role("link", name="Acme").click()

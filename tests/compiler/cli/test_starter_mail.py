@@ -51,6 +51,12 @@ def test_a_password_is_not_sent_without_tls(tmp_path):
     assert server.logins == server.messages == []
 
 
+def test_a_local_relay_needs_no_valid_certificate(tmp_path):
+    with running_smtp_server(tmp_path, "starttls") as server:
+        send(f"smtp://127.0.0.1:{server.server_address[1]}")
+    assert (server.logins, len(server.messages)) == ([], 1)
+
+
 def test_a_retry_keeps_its_id_unless_its_text_differs(tmp_path):
     with running_smtp_server(tmp_path, "plain") as server:
         for text in ("a link", "a link", "a new link"):

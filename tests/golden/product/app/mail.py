@@ -14,7 +14,12 @@ class Mail(_MailBase):
     )
     async def send(self, to: str, subject: str, text: str, path: str = "/") -> Value:
         """on send(to: String, subject: String, text: String, path: String = "/") — mail.cell:12"""
-        link = ops.add(self.app.settings.read("SITE_URL"), path)
+        site: Value = (
+            std.slice(self.app.settings.read("SITE_URL"), 0, -1)
+            if std.ends_with(self.app.settings.read("SITE_URL"), "/")
+            else self.app.settings.read("SITE_URL")
+        )
+        link = ops.add(site, path)
         server: Value = _value if (_value := self.app.settings.read("MAIL_URL")) is not None else ""
         if ops.eq(server, ""):
             std.print(
@@ -59,5 +64,5 @@ class Mail(_MailBase):
 
     @handler("smtp", "url: String", "mail: Map<String, String>", outside=True, python="thread")
     async def smtp(self, url: str, mail: dict[str, str]) -> Value:
-        """on smtp(url: String, mail: Map<String, String>) — mail.cell:25"""
+        """on smtp(url: String, mail: Map<String, String>) — mail.cell:26"""
         return await call_python(self, "smtp", "mailer:send", url, mail)
