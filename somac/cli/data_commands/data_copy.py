@@ -97,8 +97,8 @@ async def _migrate(app: App) -> None:
             if migration.backfills and number > fence.done:
                 print_stderr(
                     f"warning: the backfill of migration {number} of {cell.cell.soma_name} runs on"
-                    " the copy: any ids, UUIDs and times that it draws differ from the service's,"
-                    " so each recovery adds another copy of the rows that it creates under them"
+                    " the copy: if it draws ids, UUIDs or times, they differ from the service's,"
+                    " and each recovery adds another copy of any rows that it creates under them"
                 )
     await check_schema_once(app, lambda _line: None)
     suspect_stored_rows(app, is_copy=True)

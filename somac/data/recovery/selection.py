@@ -18,6 +18,7 @@ from ..import_mapping import find_target
 from ..import_options import ImportOptions
 from .copied_tables import CopiedTable, RowTest, copied_tables
 from .tenant_rows import TenantRows, declared_tenants
+from .undeclared_tables import undeclared_tables
 
 if TYPE_CHECKING:
     from somart.core.executor.app import App
@@ -46,6 +47,9 @@ async def select_rows(
         filled = (table.name for table in tables if _has_rows(app, table.target.table))
         if others := [name for name in filled if name not in covered]:
             warn(f"left out, because nothing links them to {root.name}: {', '.join(others)}")
+        if undeclared := await undeclared_tables(app):
+            remedy = "repeat the recovery when a version that has them runs again"
+            warn(f"left out, because this version lacks them: {', '.join(undeclared)}; {remedy}")
     for table in tables:
         if table in linked and isinstance(table.target, Slot) and _has_rows(app, table.target.log):
             remedy = "export the backup with --program, and import them"

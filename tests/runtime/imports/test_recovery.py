@@ -278,6 +278,25 @@ def test_a_slot_that_has_the_tenant_only_in_its_keys_comes_back(tmp_path, monkey
         assert node.call("clear") == [["INV", 1]]
 
 
+def test_after_a_rollback_the_slots_of_the_newer_version_are_named(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    program = tmp_path / "main.cell"
+    serve = partial(ServedNode, tmp_path, "a", "", "-p", str(free_port()), program=program)
+    slots = "memory { plans: Map<Int, Int> [persistent]  unused: Map<Int, Int> [persistent]"
+    newer = NUMBERED.replace("memory {", slots).replace("orgs.set(", "plans.set(org, 1)  orgs.set(")
+    for version in (NUMBERED, newer):
+        program.write_text(version)
+        with serve() as node:
+            node.wait_ready().call("add", org=1)
+            if version is newer:
+                call_soma("backup", node.address, "-o", "monday.json").check()
+    program.write_text(NUMBERED)
+    with serve() as node:
+        done = call_soma("import", node.wait_ready().address, "monday.json", *TENANT).check()
+    assert "this version lacks them: Shop.plans; repeat the recovery" in done.err
+
+
 def test_a_row_follows_renames_new_keys_and_a_backfill(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
