@@ -16,6 +16,7 @@ from somart.operator_commands.parameters import database_instead, stated_user
 from .. import __version__
 from .base.process_setup import exit_code
 from .base.source_discovery import (
+    MANIFEST,
     entry_of,
     program_path,
     program_paths,
@@ -919,7 +920,7 @@ def migrate(
         raise typer.BadParameter(
             "--write takes only --replace, --convert, --backfill and --key-file"
         )
-    program = program_path(None) if new is None else new
+    program = program_path(None) if new is None else _new_version(new)
     if write:
         from .data_commands.migrate_write import write_migrations
 
@@ -940,6 +941,15 @@ def migrate(
     with _previous_version(old, program, connect) as source:
         flags = checks, require_rolling, rollback, _note_unmerged(old, source, program)
         _done(check_migration(source, program, form, key_file, *flags))
+
+
+def _new_version(new: str) -> str:
+    """Return the NEW of `soma migrate`, which cannot be a git revision."""
+    from .data_commands.git_revision import is_revision
+
+    if not Path(new).exists() and is_revision(new, MANIFEST):
+        raise typer.BadParameter(f"NEW is a file: run `git switch --detach {new}`, and omit NEW")
+    return new
 
 
 def _note_unmerged(old: str | None, source: object, program: str) -> bool:

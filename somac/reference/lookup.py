@@ -21,6 +21,10 @@ _SUMMARIES = ("annotations", "benchmarks", "builtins", "cheat-sheet", "diagnosti
 """The pages that mention most names, and describe none of them."""
 _SYNONYMS = {"debugger": "debug", "timezone": "dates#time-zones", "mail": "email#sending-email"}
 _SYNONYMS |= dict.fromkeys(("keys", "entries"), "language#record-literals-and-indexing")
+_SYNONYMS |= {
+    "rolling deploy": "rolling-upgrades",
+    "restore tenant": "disaster-recovery#recovering-a-tenant",
+}
 _CODE = re.compile(r"`([^`\n]+)`")
 _NAME_CELL = re.compile(r"^\| ((?:`[^`\n]+`(?:, | or | and | / )?)+) \|", re.MULTILINE)
 _DEFINED_NAME = re.compile(r"(?:soma |\[[\w.]+\] |\[|-+)?([\w-]+)")

@@ -69,9 +69,11 @@ class SchemaMismatch(SomaError):
         if any(finding.difference.has_generated_migration for finding in findings):
             lines += (
                 "\n`soma migrate --write` writes the missing migrations; if it finds none, as after"
-                " `git revert`, pass it the data: `soma migrate --write .soma_data`"
+                " `git revert`, pass it the data directory or the database's URL, as in"
+                " `soma migrate --write .soma_data`"
             )
         lines += "\nif another branch has stored these rows, merge that branch instead"
+        lines += "\nif this is a rollback, first change or delete them on the newer version"
         super().__init__(f"the stored data is incompatible with this program:{lines}\n{afresh}")
         self.findings = findings
 

@@ -28,7 +28,11 @@ _ANNOUNCEMENT = "announcement"
 _ANNOUNCED = "#announced"
 """The key, among the added fields, that tells cells without a fence of an announcement."""
 _FENCED = "another version of the program has been deployed, and forbids this write"
-_NOT_YET = "the previous version could not read this write, and the deploy is not complete"
+_NOT_YET = (
+    "the previous version could not read this write, and the deploy is not complete."
+    " On the way back to that version"
+)
+"""Precedes a difference from the new schema to the old one, in which an addition is a removal."""
 
 
 class _OldForms(LoopExtension):

@@ -124,6 +124,8 @@ def test_every_setting_is_found():
         ("pause-jobs", "`--pause-jobs`"),
         ("auth.jwt.secret", "# Issuing tokens"),
         ("jobs", "`soma explain job-options#options`"),
+        ("rolling deploy", "# Rolling upgrades"),
+        ("restore tenant", "# Recovering a tenant"),
         ("paginate", "# Pagination"),
         ("foreign key", "`set_null`"),
         ("docs/reference/routes.md#responses", "| The handler returns |"),

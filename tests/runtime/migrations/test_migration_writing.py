@@ -10,6 +10,7 @@ from functools import partial
 import pytest
 
 from tests.runtime.migrations.migration_project import NESTED, ROWS, Project
+from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
 
@@ -205,6 +206,7 @@ def test_old_may_be_git_data_or_a_copy_beside_the_program(project, monkeypatch):
     assert shop.soma("migrate", "--write")[0] == 0
     assert [file.read_text() for file in shop.files] == [from_data]
     assert shop.soma("migrate", "--require-rolling", "HEAD")[0] == 0
+    assert "git switch --detach HEAD" in call_soma("migrate", "--rollback", "HEAD", "HEAD").err
     copy = shutil.copy(shop.main, "previous.cell")
     shop.edit({", c: Int?": ""})
     assert shop.write(old=copy).startswith("wrote ")
