@@ -83,7 +83,8 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
     programs = {
         f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
-        if page.name not in ("editions.md", "diagnostics.md")
+        # The examples of builtins are fragments, which are checked below in their program.
+        if page.name not in ("editions.md", "diagnostics.md", "builtins.md")
         for block in fences(page)
         # A test file or a migration is no program. The commands of its page check it with one.
         if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))
