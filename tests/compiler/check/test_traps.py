@@ -167,7 +167,7 @@ def test_an_error_of_2028_stops_every_command(on_snippet, command):
         ),
         ('let u = { name: "a" }  User { ...u }.age', "3"),
         (r'from_json("[{\"name\": \"a\"}]", List<User>)[0].age', "3"),
-        ('[try { from_json("x") }.error != (), from_json("x", "lenient")]', '[true, "x"]'),
+        ('[try { from_json(trim("x")) }.error != (), from_json("x", "lenient")]', '[true, "x"]'),
         (r'"{format_time(0, \"UTC\", \"%H:%M\")} {if true { 1 } else { 2 }}"', "00:00 1"),
         (
             r'"{{a}} {{{1}}} {} p { a: b; } {\"a\": {\"b\": {2}}}"',

@@ -25,7 +25,7 @@ _FILE = '{ name: "a.csv", content_type: "text/csv", content: bytes("a") }'
 
 SAMPLES = {
     # name: (type, values). A type works if any of its values, or the valid argument, does.
-    "int": ("Int", ["1", "200", "0", "301"]),
+    "int": ("Int", ["1", "200", "0", "301", "16"]),
     "float": ("Float", ["1.5"]),
     "decimal": ("Decimal", ['decimal("2")']),
     "string": ("String", ['"1"', '"a"', '"[]"', '"{{}}"', '"2028-01-02"', '"200"', '","']),
