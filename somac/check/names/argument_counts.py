@@ -32,7 +32,7 @@ INSTEAD: dict[str, str] = {
     "trim": 'remove other characters with a pattern, as in `regex_replace(text, "^x+|x+$", "")`',
     "replace": "it replaces all occurrences; `join(split(text, old, 2), new)` replaces the first",
     **{
-        name: 'put flags into the pattern, as in "(?i)abc"'
+        name: f'put flags into the pattern, as in "(?i)abc"; `soma explain {name}` has the rest'
         for name, builtin in BUILTINS.items()
         if builtin.family == "regular expressions"
     },

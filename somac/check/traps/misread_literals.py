@@ -20,8 +20,7 @@ _LOOKS_LIKE_REGEX = re.compile(r"\\[sdwSDW][+*]|^\\[sdwSDW]$|\[\^?(a-z|A-Z|0-9)|
 _IN_SLASHES = re.compile(r"/[^/]+/(i|g|gi|ig|gm)|/\^.*/[a-z]*")
 _ASCII_WORDS = re.compile(r"\\[wW]")
 _WORD_AT_EDGE = re.compile(r"^\(*(\\b|\[?\\w)|(\\b|\\w[^\]()]*\]|\\w)[+*)]*$")
-_ANY_LETTER = r"(?:\\p\{?L[ul]?\}?|[^\x00-\x7f])"
-_BOUNDARY_AT_ANY_LETTER = re.compile(rf"\\b[(\[]*{_ANY_LETTER}|{_ANY_LETTER}[+*)\]]*\\b")
+_LETTER_BEYOND_ASCII = re.compile(r"\\p\{?L|[^\W\x00-\x7f]")
 _FOREIGN_GROUP = re.compile(r"\\[1-9]|\\g<|(?<!\$)\$&")
 _INTERPOLATED_GROUP = re.compile(r"(?<!\$)\$\{[0-9]\}\w")
 _NO_SEPARATOR = re.compile(r"[A-Za-z][A-Za-z_-]+|[$€£¥%]")
@@ -109,9 +108,10 @@ def _ascii_words(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 
 def _ascii_boundary(use: BuiltinUse) -> Iterator[Diagnostic]:
-    if _BOUNDARY_AT_ANY_LETTER.search(_text(use, 1).replace("\\\\", "/")):
+    pattern = _text(use, 1).replace("\\\\", "/")  # an escaped backslash begins no boundary
+    if r"\b" in pattern and _LETTER_BEYOND_ASCII.search(pattern):
         message = r'`\b` knows only ASCII letters, so it finds the end of "café" after "caf"'
-        fix = r"remove `\b`: `\pL+` finds whole words, and `(?:^|\PL)` matches before one"
+        fix = r"`\pL+` alone finds words; around a given one, write `(?:^|\PL)` and `(?:\PL|$)`"
         yield trap("A508", message, use.args[1], fix)
 
 

@@ -39,6 +39,8 @@ def _is_declared_optional(context: BodyContext, node: n.Node) -> bool:
             if var is None or var.origin != "param" or handler is None:
                 return False
             return any(param.name == name and param.type.optional for param in handler.params)
+        case n.Match(subject) if node.sugar:  # `user?.name`
+            return _is_declared_optional(context, subject)
         case n.Field(target, name):
             record = context.type(target)
             fields = context.declarations.fields(record) if record.name else None

@@ -68,6 +68,8 @@ def result(text):
         ("A508", r'regex_find_all(s, "\\b\\pL+\\b")'),
         ("A508", r'regex_test(s, "\\bcafé\\b")'),
         ("A506", "let seen = false\nfor x in xs { let seen = true\nprint(seen) }\nseen"),
+        ("A508", r'regex_test(s, "\\b(tea|café|milk)\\b")'),
+        ("A508", r'regex_find_all(s, "\\b[A-ZÄÖÜa-z]+\\b")'),
         ("A502", '"Hello {nickname}"'),
         ("A502", 'map(users, u => "{u.name} <{u.email}>")'),
         ("A503", 'datetime("{today()} 09:00")'),
@@ -98,6 +100,7 @@ def test_a_wrong_guess_gets_one_warning(code, body):
         'let zone = ""\nzone = s\ndate(0, zone) + 2d',
         "m[s] ?? xs.get(0) ?? 0",
         "[(), 1][0] ?? 0",
+        r'regex_find(s, "\\b\\d+\\b€")',
         'print("{nickname}")\nif nickname == () { "{m[s]}" } else { "{nickname}" }',
         """[markup("<p title='{nickname}'>"), to_string(nickname)]""",
         '[datetime("{s} 09:00", s), datetime("{s}T09:00:00+01:00")]',
@@ -151,6 +154,14 @@ def test_the_fix_gives_the_intended_value(body, expected):
 )
 def test_an_uncertain_fix_has_no_edit(code, body):
     assert [(d.code, d.edits) for d in diagnostics(PROGRAM % body)] == [(code, ())]
+
+
+@pytest.mark.parametrize(("hole", "codes"), [("user?.name", ["A502"]), ('user?.name ?? ""', [])])
+def test_an_optional_chain_in_a_string_needs_a_default(hole, codes):
+    text = (
+        f'cell type User {{ name: String }}\ncell A {{ on f(user: User?) {{ "Hi {{{hole}}}" }} }}'
+    )
+    assert [d.code for d in diagnostics(text)] == codes
 
 
 def test_the_fix_makes_a_failed_write_fail(tmp_path):
