@@ -116,7 +116,9 @@ def _keeps_start(variables: _Variables, let: n.Let, outer: Var) -> bool:
     """Return whether `outer` only ever has a literal, yet is read after `let`."""
     declarations = (x for x in walk(variables.root) if isinstance(x, n.Let))
     start = next((x.value for x in declarations if variables.scopes.var(x) is outer), None)
-    if outer.writes != 1 or not isinstance(start, n.Int | n.Float | n.Bool | n.Str | n.ListLit):
+    is_literal = isinstance(start, n.Int | n.Float | n.Bool | n.Str | n.ListLit)
+    is_empty_map = isinstance(start, n.Call) and start.name == "map" and not start.args
+    if outer.writes != 1 or not (is_literal or is_empty_map):
         return False
     return any(read.span.start >= let.span.end for read in variables.reads(outer, variables.root))
 

@@ -1,13 +1,14 @@
-"""Finds optional settings, parameters and fields that may end up in a string as "null"."""
+"""Finds optional settings, parameters, fields and results that may end up in a string as "null"."""
 
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
+from ...frontend.ast_walk import children, walk
 from ...frontend.declarations.settings import setting_read
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import HandlerCall, Resolution
+from ...resolve.code.scopes import Var
 from ..context import BodyContext, quoted
 from ..findings import ARGUMENT_AS_TEXT
 
@@ -17,48 +18,85 @@ _STEPS = 4
 
 def check_formatted(context: BodyContext, node: n.Node) -> None:
     """Report a part of a string that may be `()`, if a declaration or the environment says so."""
-    found, narrowing = context.type(node), context.narrowing
-    if not found.absence or context.body.is_test or narrowing.holds(narrowing.path(node)):
+    if context.body.is_test or not _may_be_absent(context, node):
         return
+    found = context.type(node)
     if _is_configured(context.resolution, context.body, node, _STEPS):
         message = f"`{quoted(node)}` may be unset, but is used in a string"
         fix = "declare a required `setting NAME: String`, test for `()`, or use `??`"
         context.trap("A455", node, found, message, fix)
-    elif context.has.trap_errors and _is_declared_optional(context, node):
+    elif context.has.trap_errors and _is_declared_optional(context, node, _STEPS):
         message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
         fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
         if _becomes_text(context, node):
             context.trap(ARGUMENT_AS_TEXT, node, found, message, fix)
 
 
-def _is_declared_optional(context: BodyContext, node: n.Node) -> bool:
-    """Return whether this is a parameter or a record's field of type `T?`, and not a lookup."""
+def _may_be_absent(context: BodyContext, node: n.Node) -> bool:
+    narrowing = context.narrowing
+    return bool(context.type(node).absence) and not narrowing.holds(narrowing.path(node))
+
+
+def _is_declared_optional(context: BodyContext, node: n.Node, steps: int) -> bool:
+    """Return whether this comes from something that is declared as `T?`, not from a lookup."""
+    sources: list[n.Node] = []
     match node:
-        case n.Name(name):
-            var, handler = context.scopes.var(node), context.body.handler
-            if var is None or var.origin != "param" or handler is None:
-                return False
-            return any(param.name == name and param.type.optional for param in handler.params)
+        case n.Name() if (var := context.scopes.var(node)) is not None:
+            if _is_optional_parameter(context, var) or _is_matched_field(context, var):
+                return True
+            sources = _assigned_values(context.resolution, context.body, node)
         case n.Match(subject) if node.sugar:  # `user?.name`
-            return _is_declared_optional(context, subject)
+            sources = [subject]
+        case n.Binary("??", _, right):
+            sources = [right]
+        case n.Call():
+            callee = context.resolution.callee(context.body, node)
+            return callee is not None and bool(context.declarations.result(callee).absence)
         case n.Field(target, name):
             record = context.type(target)
             fields = context.declarations.fields(record) if record.name else None
             return fields is not None and name in fields and bool(fields[name].absence)
-    return False
+    optional = (one for one in sources if _may_be_absent(context, one))
+    return steps > 0 and any(_is_declared_optional(context, one, steps - 1) for one in optional)
+
+
+def _is_optional_parameter(context: BodyContext, var: Var) -> bool:
+    handler = context.body.handler
+    if var.origin != "param" or handler is None:
+        return False
+    return any(param.name == var.name and param.type.optional for param in handler.params)
+
+
+def _is_matched_field(context: BodyContext, var: Var) -> bool:
+    """Return whether a pattern such as `Sent { note }` takes the variable from a field."""
+    nodes = context.resolution.nodes(context.body)
+    patterns = (one for one in nodes if isinstance(one, n.VariantPattern | n.MapPattern))
+    return any(context.scopes.var(part) is var for one in patterns for part in children(one))
 
 
 def _becomes_text(context: BodyContext, node: n.Node) -> bool:
     """Return whether this is in a plain string. Markup omits `()`, and a log should show it."""
-    body_calls = calls(context.resolution.nodes(context.body))
-    exempt = (call for call in body_calls if call.name in ("markup", "print"))
-    is_exempt = any(part is node for call in exempt for part in walk(call))
-    return id(node) in context.interpolated and not is_exempt
+    for call in calls(context.resolution.nodes(context.body)):
+        if call.name == "print" and any(part is node for part in walk(call)):
+            return False
+        if call.name == "markup" and any(_has_hole(text, node) for text in call.args):
+            return False
+    return id(node) in context.interpolated
+
+
+def _has_hole(text: n.Node, value: n.Node) -> bool:
+    parts = text.parts if isinstance(text, n.Str) else ()
+    return any(isinstance(part, n.Hole) and part.expr is value for part in parts)
+
+
+def _assigned_values(resolution: Resolution, body: Body, name: n.Name) -> list[n.Node]:
+    scopes = resolution.scopes(body)
+    writes = (one for one in resolution.nodes(body) if isinstance(one, n.Let | n.Assign))
+    return [one.value for one in writes if scopes.var(one) is scopes.var(name)]
 
 
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:
     sources: list[n.Node] = []
-    scopes = resolution.scopes(body)
     match node:
         case n.Call(name, piped=False):  # this is an error in 2028, which has accepted the pipe
             target = resolution.call(body, node)
@@ -69,6 +107,5 @@ def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int)
         case n.Binary("??", _, right):
             sources = [right]
         case n.Name():
-            writes = (one for one in resolution.nodes(body) if isinstance(one, n.Let | n.Assign))
-            sources = [one.value for one in writes if scopes.var(one) is scopes.var(node)]
+            sources = _assigned_values(resolution, body, node)
     return steps > 0 and any(_is_configured(resolution, body, one, steps - 1) for one in sources)

@@ -68,6 +68,7 @@ def result(text):
         ("A508", r'regex_find_all(s, "\\b\\pL+\\b")'),
         ("A508", r'regex_test(s, "\\bcafé\\b")'),
         ("A506", "let seen = false\nfor x in xs { let seen = true\nprint(seen) }\nseen"),
+        ("A506", "let seen = {}\nfor x in xs { let seen = { last: x }\nprint(seen) }\nseen"),
         ("A508", r'regex_test(s, "\\b(tea|café|milk)\\b")'),
         ("A508", r'regex_find_all(s, "\\b[A-ZÄÖÜa-z]+\\b")'),
         ("A502", '"Hello {nickname}"'),
@@ -156,12 +157,48 @@ def test_an_uncertain_fix_has_no_edit(code, body):
     assert [(d.code, d.edits) for d in diagnostics(PROGRAM % body)] == [(code, ())]
 
 
-@pytest.mark.parametrize(("hole", "codes"), [("user?.name", ["A502"]), ('user?.name ?? ""', [])])
-def test_an_optional_chain_in_a_string_needs_a_default(hole, codes):
-    text = (
-        f'cell type User {{ name: String }}\ncell A {{ on f(user: User?) {{ "Hi {{{hole}}}" }} }}'
-    )
-    assert [d.code for d in diagnostics(text)] == codes
+OPTIONALS = """cell type User { name: String, email: String? }
+cell type Mail { variants { Sent { note: String? }, Failed(String?) } }
+cell A {
+    on email_of(user: User) -> String? { user.email }
+    on f(user: User, boss: User?, mail: Mail, nickname: String?) { %s }
+}"""
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        '"Hi {boss?.name%s}"',
+        '"Hi {nickname ?? user.email%s}"',
+        '"Hi {email_of(user)%s}"',
+        '"Hi {A.email_of(user)%s}"',
+        'let email = user.email\n"Hi {email%s}"',
+        'let email = user.email\nlet address = email\n"Hi {address%s}"',
+        'let { email } = user\n"Hi {email%s}"',
+        'match user { { email } -> "Hi {email%s}" }',
+        'match mail { Sent { note } -> "Hi {note%s}"\n_ -> "" }',
+        'match mail { Failed(reason) -> "Hi {reason%s}"\n_ -> "" }',
+        'markup("<p>{uppercase("Hi {nickname%s}")}</p>")',
+    ],
+)
+def test_an_optional_that_reaches_a_string_needs_a_default(body):
+    assert [d.code for d in diagnostics(OPTIONALS % (body % ""))] == ["A502"]
+    assert diagnostics(OPTIONALS % (body % ' ?? ""')) == []
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'let email = user.email\nif email == () { "" } else { "Hi {email}" }',
+        'let email = user.email\nif user.email == () { "" } else { "Hi {email}" }',
+        'if user.email == () { return "" }\nlet email = user.email\n"Hi {email}"',
+        'let email = user.email ?? "none"\n"Hi {email}"',
+        'match mail { Sent { note } if note != () -> "Hi {note}"\n_ -> "" }',
+        'let email = user.email\nmarkup("<p>{markup("<b>{email}</b>")}</p>")',
+    ],
+)
+def test_an_optional_that_cannot_become_null_gets_no_warning(body):
+    assert diagnostics(OPTIONALS % body) == []
 
 
 def test_the_fix_makes_a_failed_write_fail(tmp_path):
