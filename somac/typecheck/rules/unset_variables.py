@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children, walk
+from ...frontend.ast_walk import walk
 from ...frontend.declarations.settings import setting_read
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
@@ -39,25 +39,29 @@ def _may_be_absent(context: BodyContext, node: n.Node) -> bool:
 
 def _is_declared_optional(context: BodyContext, node: n.Node, steps: int) -> bool:
     """Return whether this comes from something that is declared as `T?`, not from a lookup."""
+    if steps < 0:
+        return False
     sources: list[n.Node] = []
     match node:
         case n.Name() if (var := context.scopes.var(node)) is not None:
-            if _is_optional_parameter(context, var) or _is_matched_field(context, var):
+            if _is_optional_parameter(context, var):
                 return True
+            if var.origin == "pattern":
+                return _is_matched_optional(context, var, steps - 1)
             sources = _assigned_values(context.resolution, context.body, node)
         case n.Match(subject) if node.sugar:  # `user?.name`
-            sources = [subject]
+            sources = [subject, node.arms[-1].body]
+        case n.If() | n.Match():
+            sources = [result for result, _ in context.results(node)]
         case n.Binary("??", _, right):
             sources = [right]
         case n.Call():
             callee = context.resolution.callee(context.body, node)
             return callee is not None and bool(context.declarations.result(callee).absence)
         case n.Field(target, name):
-            record = context.type(target)
-            fields = context.declarations.fields(record) if record.name else None
-            return fields is not None and name in fields and bool(fields[name].absence)
+            return _is_optional_field(context, target, name)
     optional = (one for one in sources if _may_be_absent(context, one))
-    return steps > 0 and any(_is_declared_optional(context, one, steps - 1) for one in optional)
+    return any(_is_declared_optional(context, one, steps - 1) for one in optional)
 
 
 def _is_optional_parameter(context: BodyContext, var: Var) -> bool:
@@ -67,11 +71,42 @@ def _is_optional_parameter(context: BodyContext, var: Var) -> bool:
     return any(param.name == var.name and param.type.optional for param in handler.params)
 
 
-def _is_matched_field(context: BodyContext, var: Var) -> bool:
-    """Return whether a pattern such as `Sent { note }` takes the variable from a field."""
-    nodes = context.resolution.nodes(context.body)
-    patterns = (one for one in nodes if isinstance(one, n.VariantPattern | n.MapPattern))
-    return any(context.scopes.var(part) is var for one in patterns for part in children(one))
+def _is_optional_field(context: BodyContext, record: n.Node, name: str) -> bool:
+    """Return whether a record declares this field as `T?`, and no test has shown its value."""
+    kind, narrowing = context.type(record), context.narrowing
+    fields = context.declarations.fields(kind) if kind.name else None
+    if fields is None or name not in fields or not fields[name].absence:
+        return False
+    # `let { name } = user` reads the field from a copy of `user`.
+    aliases = [record, *_assigned_values(context.resolution, context.body, record)]
+    variables = filter(None, map(narrowing.variable, aliases))
+    return not any(narrowing.has_field(var, name) for var in variables)
+
+
+def _is_matched_optional(context: BodyContext, var: Var, steps: int) -> bool:
+    """Return whether a pattern binds the variable to an optional subject or field."""
+    for node in context.resolution.nodes(context.body):
+        if not isinstance(node, n.Match):
+            continue
+        earlier: list[n.Node] = []
+        for pattern in (one for arm in node.arms for one in arm.patterns):
+            if context.scopes.var(pattern) is var:
+                return _is_declared_optional(context, node.subject, steps)
+            if any(context.scopes.var(part) is var for part in walk(pattern)):
+                if any(_has_same_shape(one, pattern) for one in earlier):
+                    return False  # that arm may have dealt with `()`
+                if not isinstance(pattern, n.MapPattern):
+                    return isinstance(pattern, n.VariantPattern)
+                names = (name for name, part in pattern.fields if context.scopes.var(part) is var)
+                return any(_is_optional_field(context, node.subject, name) for name in names)
+            earlier.append(pattern)
+    return False
+
+
+def _has_same_shape(first: n.Node, second: n.Node) -> bool:
+    if isinstance(first, n.VariantPattern) and isinstance(second, n.VariantPattern):
+        return first.name == second.name
+    return type(first) is type(second)
 
 
 def _becomes_text(context: BodyContext, node: n.Node) -> bool:
@@ -89,10 +124,12 @@ def _has_hole(text: n.Node, value: n.Node) -> bool:
     return any(isinstance(part, n.Hole) and part.expr is value for part in parts)
 
 
-def _assigned_values(resolution: Resolution, body: Body, name: n.Name) -> list[n.Node]:
+def _assigned_values(resolution: Resolution, body: Body, name: n.Node) -> list[n.Node]:
     scopes = resolution.scopes(body)
+    if (var := scopes.var(name)) is None:
+        return []
     writes = (one for one in resolution.nodes(body) if isinstance(one, n.Let | n.Assign))
-    return [one.value for one in writes if scopes.var(one) is scopes.var(name)]
+    return [one.value for one in writes if scopes.var(one) is var]
 
 
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:

@@ -160,6 +160,7 @@ def test_an_uncertain_fix_has_no_edit(code, body):
 OPTIONALS = """cell type User { name: String, email: String? }
 cell type Mail { variants { Sent { note: String? }, Failed(String?) } }
 cell A {
+    memory { users: Map<String, User> [persistent] }
     on email_of(user: User) -> String? { user.email }
     on f(user: User, boss: User?, mail: Mail, nickname: String?) { %s }
 }"""
@@ -178,6 +179,9 @@ cell A {
         'match user { { email } -> "Hi {email%s}" }',
         'match mail { Sent { note } -> "Hi {note%s}"\n_ -> "" }',
         'match mail { Failed(reason) -> "Hi {reason%s}"\n_ -> "" }',
+        'match user.email { "a" -> ""\nemail -> "Hi {email%s}" }',
+        'let email = if boss == () { user.email } else { "a" }\n"Hi {email%s}"',
+        '"Hi {users["a"]?.email%s}"',
         'markup("<p>{uppercase("Hi {nickname%s}")}</p>")',
     ],
 )
@@ -192,6 +196,11 @@ def test_an_optional_that_reaches_a_string_needs_a_default(body):
         'let email = user.email\nif email == () { "" } else { "Hi {email}" }',
         'let email = user.email\nif user.email == () { "" } else { "Hi {email}" }',
         'if user.email == () { return "" }\nlet email = user.email\n"Hi {email}"',
+        'if user.email == () { return "" }\nlet { name, email } = user\n"{name} {email}"',
+        'if user.email == () { return "" }\nmatch user { { email } -> "Hi {email}" }',
+        'match user { { email: () } -> ""\n{ email } -> "Hi {email}" }',
+        'match mail { Failed(()) -> ""\nFailed(reason) -> "Hi {reason}"\n_ -> "" }',
+        'match try { len(user.name) } { { error } -> "Failed: {error}" }',
         'let email = user.email ?? "none"\n"Hi {email}"',
         'match mail { Sent { note } if note != () -> "Hi {note}"\n_ -> "" }',
         'let email = user.email\nmarkup("<p>{markup("<b>{email}</b>")}</p>")',
