@@ -337,11 +337,19 @@ def _uses(terms: list[Term]) -> dict[Term, set[str]]:
             uses.setdefault(term.args[0], set()).add(term.data.name)
         elif term.op == "=" and term.free and term.args[0].sort == "String":
             uses.update({arg: set() for arg in term.args if not arg.free and arg not in uses})
-    for total in (term for term in t.subterms(terms) if term.op == "sum"):
+    for total in filter(_is_sum_of_rows, t.subterms(terms)):
         # A write takes the old row out of a sum, even if the step has not read that row.
         for key in compared_keys(total):
             uses.setdefault(key, set()).update(t.tables_of(total))
     return uses
+
+
+def _is_sum_of_rows(term: Term) -> bool:
+    """Return whether this sums over a table's keys, and not over the items of a List."""
+    if term.op != "sum":
+        return False
+    variable, body = term.args
+    return any(t.has_role(one, "column") and one.args[0] is variable for one in t.subterms([body]))
 
 
 def _follows_goal(key: Term) -> bool:

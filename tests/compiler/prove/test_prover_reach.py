@@ -303,7 +303,6 @@ def obstacles_of(body):
 
 
 SLOWEST = (
-    "the result of distinct",
     "different Ints",
     "different Sides",
     "at most two different items",

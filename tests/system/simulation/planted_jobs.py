@@ -20,7 +20,7 @@ def asks_with_another_key(patch: Patch) -> None:
     patch.setattr(running_job, "job_id_of", lambda key: secrets.token_hex(4))
 
 
-@mutant("strong_payments", first=6, **PAYMENTS)
+@mutant("strong_payments", first=12, **PAYMENTS)
 def tells_what_has_been_told(patch: Patch) -> None:
     """Two nodes may tell the program what has come of one call."""
 
