@@ -31,13 +31,15 @@ class Mutations:
 
     def __init__(self, program):
         self.program, self.resolution = program, resolve(program)
+        self.text = program.source.text
         self.fields = {f.name for record in program.records.values() for f in record.fields}
 
     def all(self):
-        """Leave out workflows, whose generated code has no source of its own."""
+        """Leave out the generated code of workflows and tenants, which has no source of its own."""
         spans = [span for flow in self.program.workflows for span in (flow.node.span, *flow.spans)]
         for kind, change in self.candidates():
-            if not any(span.start <= change[0] < span.end for span in spans):
+            is_tenant = re.fullmatch(r"tenant(\(.*\))?", self.text[change[0] : change[1]])
+            if not is_tenant and not any(span.start <= change[0] < span.end for span in spans):
                 yield kind, change
 
     def candidates(self):
