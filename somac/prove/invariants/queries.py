@@ -349,7 +349,8 @@ def _is_sum_of_rows(term: Term) -> bool:
     if term.op != "sum":
         return False
     variable, body = term.args
-    return any(t.has_role(one, "column") and one.args[0] is variable for one in t.subterms([body]))
+    columns = (part for part in t.subterms([body]) if t.has_role(part, "column"))
+    return any(column.args[0] is variable for column in columns)
 
 
 def _follows_goal(key: Term) -> bool:

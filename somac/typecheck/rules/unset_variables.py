@@ -20,16 +20,16 @@ def check_formatted(context: BodyContext, node: n.Node) -> None:
     """Report a part of a string that may be `()`, if a declaration or the environment says so."""
     if context.body.is_test or not _may_be_absent(context, node):
         return
-    found = context.type(node)
+    value_type = context.type(node)
     if _is_configured(context.resolution, context.body, node, _STEPS):
         message = f"`{quoted(node)}` may be unset, but is used in a string"
         fix = "declare a required `setting NAME: String`, test for `()`, or use `??`"
-        context.trap("A455", node, found, message, fix)
+        context.trap("A455", node, value_type, message, fix)
     elif context.has.trap_errors and _is_declared_optional(context, node, _STEPS):
         message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
         fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
         if _becomes_text(context, node):
-            context.trap(ARGUMENT_AS_TEXT, node, found, message, fix)
+            context.trap(ARGUMENT_AS_TEXT, node, value_type, message, fix)
 
 
 def _may_be_absent(context: BodyContext, node: n.Node) -> bool:
@@ -60,8 +60,8 @@ def _is_declared_optional(context: BodyContext, node: n.Node, steps: int) -> boo
             return callee is not None and bool(context.declarations.result(callee).absence)
         case n.Field(target, name):
             return _is_optional_field(context, target, name)
-    optional = (one for one in sources if _may_be_absent(context, one))
-    return any(_is_declared_optional(context, one, steps - 1) for one in optional)
+    absent_sources = (source for source in sources if _may_be_absent(context, source))
+    return any(_is_declared_optional(context, source, steps - 1) for source in absent_sources)
 
 
 def _is_optional_parameter(context: BodyContext, var: Var) -> bool:
@@ -88,18 +88,17 @@ def _is_matched_optional(context: BodyContext, var: Var, steps: int) -> bool:
     for node in context.resolution.nodes(context.body):
         if not isinstance(node, n.Match):
             continue
-        earlier: list[n.Node] = []
-        for pattern in (one for arm in node.arms for one in arm.patterns):
+        patterns = [pattern for arm in node.arms for pattern in arm.patterns]
+        for position, pattern in enumerate(patterns):
             if context.scopes.var(pattern) is var:
                 return _is_declared_optional(context, node.subject, steps)
             if any(context.scopes.var(part) is var for part in walk(pattern)):
-                if any(_has_same_shape(one, pattern) for one in earlier):
+                if any(_has_same_shape(earlier, pattern) for earlier in patterns[:position]):
                     return False  # that arm may have dealt with `()`
                 if not isinstance(pattern, n.MapPattern):
                     return isinstance(pattern, n.VariantPattern)
                 names = (name for name, part in pattern.fields if context.scopes.var(part) is var)
                 return any(_is_optional_field(context, node.subject, name) for name in names)
-            earlier.append(pattern)
     return False
 
 
@@ -128,8 +127,8 @@ def _assigned_values(resolution: Resolution, body: Body, name: n.Node) -> list[n
     scopes = resolution.scopes(body)
     if (var := scopes.var(name)) is None:
         return []
-    writes = (one for one in resolution.nodes(body) if isinstance(one, n.Let | n.Assign))
-    return [one.value for one in writes if scopes.var(one) is var]
+    writes = (node for node in resolution.nodes(body) if isinstance(node, n.Let | n.Assign))
+    return [write.value for write in writes if scopes.var(write) is var]
 
 
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:
