@@ -45,9 +45,8 @@ def soma(problem: str) -> tuple[float, float, float]:
     """Return the seconds to find the bug, and steps and new states per second without the bug."""
     folder = CASES / problem
     bug = spent([sys.executable, "-m", "somac", "verify", str(folder / "bug.cell")], 1)
-    program, (manifest, _) = load(folder / "right.cell").program, load_manifest(
-        folder / "right.cell"
-    )
+    program = load(folder / "right.cell").program
+    (manifest, _) = load_manifest(folder / "right.cell")
     assert program is not None
     place = ProgramExplorer(with_rules(program, manifest)[0], manifest)
     begin = time.thread_time()

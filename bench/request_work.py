@@ -85,18 +85,27 @@ def shapes() -> Iterator[tuple[str, str, str, bytes]]:
     yield "long field name", "pair", JSON, b'{"' + repeat(b"ab") + b'":0}'
     yield "form fields", "pair", FORM, repeat(b"a=&")
     yield "form escapes", "string", FORM, b"s=" + repeat(b"%41")
-    yield "form with stray percent signs", "pair", FORM, repeat(
-        b"a=" + b"%41" * 260 + b"%" * 32 + b"&"
+    yield (
+        "form with stray percent signs",
+        "pair",
+        FORM,
+        repeat(b"a=" + b"%41" * 260 + b"%" * 32 + b"&"),
     )
     yield "punycode", "string", "text/plain; charset=punycode", repeat(b"a")
     end = b"\r\n--B--\r\n"
     yield "parts", "whole", MULTIPART, repeat(PART + b"\r\n\r\nx\r\n") + end
-    yield "1,999 parts", "whole", MULTIPART, (
-        PART + b"\r\n\r\n" + b"\xff" * 4000 + b"\r\n"
-    ) * 1999 + end
-    yield "part headers", "whole", MULTIPART, repeat(
-        PART + b";a=b" * 900 + b"\r\n\r\n\r\n", 70
-    ) + end
+    yield (
+        "1,999 parts",
+        "whole",
+        MULTIPART,
+        (PART + b"\r\n\r\n" + b"\xff" * 4000 + b"\r\n") * 1999 + end,
+    )
+    yield (
+        "part headers",
+        "whole",
+        MULTIPART,
+        repeat(PART + b";a=b" * 900 + b"\r\n\r\n\r\n", 70) + end,
+    )
     yield "near boundaries", "whole", MULTIPART, PART + b"\r\n\r\n" + repeat(b"\r\n--Bx") + end
 
 

@@ -122,24 +122,30 @@ class Dataset:
     def _notes(self):
         sampler = self._sampler
         for note_id, org in self._interleaved("notes"):
-            yield "notes", {
-                "id": note_id,
-                "org": org,
-                "author": email_of(org, sampler.integer(1, self._sizes[org].members)),
-                "title": sampler.phrase(2, 6),
-                "body": sampler.prose(NOTE_BYTES),
-            }
+            yield (
+                "notes",
+                {
+                    "id": note_id,
+                    "org": org,
+                    "author": email_of(org, sampler.integer(1, self._sizes[org].members)),
+                    "title": sampler.phrase(2, 6),
+                    "body": sampler.prose(NOTE_BYTES),
+                },
+            )
 
     def _clients(self):
         for client_id, org in self._interleaved("clients"):
             self._client_ids[org].append(client_id)
-            yield "clients", {
-                "id": client_id,
-                "org": org,
-                "name": f"{self._sampler.phrase(2, 3)} {client_id}",  # the id makes it unique
-                "terms": self._sampler.choice([14, 30, 60]),
-                "about": self._sampler.prose(200),
-            }
+            yield (
+                "clients",
+                {
+                    "id": client_id,
+                    "org": org,
+                    "name": f"{self._sampler.phrase(2, 3)} {client_id}",  # the id makes it unique
+                    "terms": self._sampler.choice([14, 30, 60]),
+                    "about": self._sampler.prose(200),
+                },
+            )
 
     def _invoices(self):
         """Yield the invoices, their payments, and the counters of their numbers."""
@@ -155,27 +161,33 @@ class Dataset:
             if stage != "unsent":
                 issued[org] += 1
                 number = f"INV-{issued[org]}"
-            yield "invoices", {
-                "id": invoice_id,
-                "org": org,
-                "client": sampler.choice(self._client_ids[org]),
-                "number": number,
-                "stage": stage,
-                "total": total,
-                "paid": total if stage == "paid" else 0,
-                "due": due,
-                "lines": json.dumps(lines),
-            }
-            if stage == "paid":
-                yield "payments", {
+            yield (
+                "invoices",
+                {
                     "id": invoice_id,
                     "org": org,
-                    "invoice": invoice_id,
-                    "amount": total,
-                    "refunded": 0,
-                    "method": sampler.choice(["transfer", "card", "cash"]),
-                    "day": due,
-                }
+                    "client": sampler.choice(self._client_ids[org]),
+                    "number": number,
+                    "stage": stage,
+                    "total": total,
+                    "paid": total if stage == "paid" else 0,
+                    "due": due,
+                    "lines": json.dumps(lines),
+                },
+            )
+            if stage == "paid":
+                yield (
+                    "payments",
+                    {
+                        "id": invoice_id,
+                        "org": org,
+                        "invoice": invoice_id,
+                        "amount": total,
+                        "refunded": 0,
+                        "method": sampler.choice(["transfer", "card", "cash"]),
+                        "day": due,
+                    },
+                )
         for org, last_number in issued.items():
             yield "counters", {"key_1": org, "key_2": "INV", "value": last_number}
 

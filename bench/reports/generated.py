@@ -22,9 +22,8 @@ def rows(numbers):
                     "points": r.randrange(5000),
                 }
             )
-        at, total = datetime(2024, 1, 1) + timedelta(seconds=r.randrange(730 * 86400)), r.randrange(
-            100, 50000
-        )
+        at = datetime(2024, 1, 1) + timedelta(seconds=r.randrange(730 * 86400))
+        total = r.randrange(100, 50000)
         made["orders"].append(
             {
                 "id": n,

@@ -323,9 +323,8 @@ class StageBuilder:
 
     def _test(self, stage: Stage, call: Call) -> Stage | None:
         scope = self._term.at(self._code.function(self._term.body, call.args[0]) or call.args[0])
-        reader, test = ConditionReader(self._columns, scope, call.proposes), self._applied(
-            *call.args
-        )
+        reader = ConditionReader(self._columns, scope, call.proposes)
+        test = self._applied(*call.args)
         if test is not None and call.proposes and isinstance(test.node, n.Block):
             test = test if len(test.node.statements) == 1 else None  # it may act before it tests
         condition = test and reader.read(test, holds=call.name != "all")

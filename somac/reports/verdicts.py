@@ -417,8 +417,9 @@ def _hints(obstacle: Obstacle, is_enforced: bool = False) -> Iterator[Remark]:
         outcome = "a node rejects that call"
         if not is_enforced:
             outcome = "no rule excludes that state, though it may be unreachable"
-        yield "hint", (
-            f"no proof, because `{obstacle.step}`{line} breaks it from a state {rows}; {outcome}"
+        yield (
+            "hint",
+            (f"no proof, because `{obstacle.step}`{line} breaks it from a state {rows}; {outcome}"),
         )
     if obstacle.is_cut_short:
         yield "budget", "the prover stopped early; `[proved]` or `--deep` gives it more time"

@@ -211,7 +211,7 @@ class Fingerprints:
                     | n.Assign(name, _, value)
                     | n.For(name, value)
                     | n.Step(result=n.Binding(name), value=value)
-                ) if (name in needed):
+                ) if name in needed:
                     sources = [value, *filter(None, [getattr(node, "items", None)])]
                     operator = node.op if isinstance(node, n.Assign) else ""
                     conditions = self._own_conditions(node.span, step)

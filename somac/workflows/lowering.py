@@ -175,7 +175,8 @@ class WorkflowLowering:
         self._entry("wake", [*wake, *self._unless_foreign()], *layout.rights)
         self._handler("holds", Header(s.ANY), [*holds, s.returning()])
         notify = s.do(s.call("run notify", "_watches", "_after", machine=layout.flow.name))
-        name, params = layout.name("notify"), (
+        name = layout.name("notify")
+        params = (
             n.Param("_watches", s.LIST),
             n.Param("_after", s.STRING),
         )

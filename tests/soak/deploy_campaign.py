@@ -96,9 +96,8 @@ class Load:
 
     def client(self, number, rng):
         while not self.stopped.wait(0.15):
-            key, amount = CLIENTS * rng.randrange(self.rows // CLIENTS) + number, rng.randrange(
-                10**6
-            )
+            key = CLIENTS * rng.randrange(self.rows // CLIENTS) + number
+            amount = rng.randrange(10**6)
             is_stored, _ = self.call(f"/orders/{key}", {"amount": amount})
             self.amounts[key] = {amount} | (set() if is_stored else self.amounts.get(key, {key}))
             is_read, stored = self.call(f"/orders/{key}")

@@ -45,9 +45,7 @@ FIXED = {name: size for size, names in _FIXED.items() for name in names.split()}
 Bound = Callable[..., int]
 
 NUMERIC: dict[str, Callable[[Bound], int]] = {
-    "regress_sgd": lambda b: (
-        48 * b("max_dim") + 256 + 8 * b("max_iter") * b("samples_per_iter", 1)
-    ),
+    "regress_sgd": lambda b: 48 * b("max_dim") + 256 + 8 * b("max_iter") * b("samples_per_iter", 1),
     "svd_lowrank": lambda b: (
         8
         * (

@@ -85,8 +85,7 @@ def _structural(cell: n.Cell, promise: n.Promise, name: str) -> Iterator[Diagnos
         yield error(
             "E140",
             "promise_violation",
-            f"structural promise violated in cell '{cell.name}':"
-            f" promise '{name}' is not satisfied",
+            f"structural promise violated in cell '{cell.name}': promise '{name}' is not satisfied",
             promise,
             f"in cell '{cell.name}' {REMEDIES[name]}, or remove the promise",
         )

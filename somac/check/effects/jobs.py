@@ -308,7 +308,7 @@ def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
             outer, inner = (format_exactly(ms, TIME_UNITS) for ms in (allowed, longest))
             yield warning(
                 "W256",
-                f"the job timeout ({outer}) is shorter than the timeout of {what}" f" ({inner})",
+                f"the job timeout ({outer}) is shorter than the timeout of {what} ({inner})",
                 call.node,
                 f"add the job option `timeout {inner}`, or reduce the inner timeout",
             )

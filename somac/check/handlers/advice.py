@@ -204,7 +204,7 @@ def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
     ):
         first = first.left
     end = first.span.end
-    whole, only = text[span.start : span.end], f"(!{text[span.start:end]}){text[end:span.end]}"
+    whole, only = text[span.start : span.end], f"(!{text[span.start : end]}){text[end : span.end]}"
     yield advice(
         "A348",
         f"in `require`, `!` negates the whole condition: this is parsed as `!({whole})`",

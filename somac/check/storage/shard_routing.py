@@ -312,8 +312,9 @@ class _Analysis:
                 is_followed = any(followed_slot(cell, m) is slot for m in sections(cell, n.Machine))
                 if is_followed and shards_of(cell) and self._storage(change.slot) != "sharded":
                     yield (
-                        terms.term(change.args[0]) if change.args else VARYING
-                    ), "for the row's state"
+                        (terms.term(change.args[0]) if change.args else VARYING),
+                        "for the row's state",
+                    )
 
     def _rule_read(self, read: Read, key: Term) -> Term | None:
         if isinstance(read.member, n.Slot):
@@ -414,9 +415,10 @@ class _Analysis:
         if shards_of(cell) and self._has_key(terms, node):
             yield terms.term(node.args[0]), ""
         elif shards_of(cell):
-            yield terms.unknown(
-                node, "the job"
-            ), "because its first argument is not known to be an Int or a String"
+            yield (
+                terms.unknown(node, "the job"),
+                "because its first argument is not known to be an Int or a String",
+            )
         elif is_shared(self.program, cell):
             yield FIRST, ""
         if is_unique(node):

@@ -74,9 +74,8 @@ def _copied_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             holder, reason = f"slot '{slot.name}'", _slot_obstacle(context, cell, slot)
         elif isinstance(node, n.Later):
             has_file = any(map(uses.holds_file, node.args))
-            holder, reason = "this job", _placement_obstacle(
-                body.cell, is_shared(program, body.cell)
-            )
+            holder = "this job"
+            reason = _placement_obstacle(body.cell, is_shared(program, body.cell))
         else:
             continue
         if has_file and reason:

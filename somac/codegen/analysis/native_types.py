@@ -22,8 +22,10 @@ _RESULTS = {
     "reduce": k.INT,
     "fold": k.INT,
 }
-_BITS = frozenset("""band bor bxor bnot shl shr bit_set bit_clr bit_next bit_len gcd sqrt_int
-    pow_mod""".split())  # noqa: SIM905
+_BITS = frozenset(
+    {"band", "bor", "bxor", "bnot", "shl", "shr", "bit_set", "bit_clr", "bit_next", "bit_len"}
+    | {"gcd", "sqrt_int", "pow_mod"}
+)
 SCALARS = frozenset({k.INT, k.FLOAT, k.BOOL, k.STRING})
 
 

@@ -514,9 +514,9 @@ class ModelWorld:
             return
         locations = (*keys, (self.clock, "now"))
         loaded = self._loaded
-        memo.setdefault(locations, {})[
-            tuple([loaded.get(location) for location in locations])
-        ] = changes
+        memo.setdefault(locations, {})[tuple([loaded.get(location) for location in locations])] = (
+            changes
+        )
 
     def memoized_successor(self, memo: CallMemo) -> State | None:
         """Return the state that a memoized call leads to, or None if its reads are not memoized."""

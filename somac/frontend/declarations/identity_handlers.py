@@ -61,9 +61,8 @@ def with_identity_handlers(program: Program) -> Program:
         for cell in program.cells
     ]
     if all(cell.name != CALLER_TYPE for cell in cells):
-        module, start = parse(Source("", _RECORD), edition=program.edition).module, _start(
-            handlers[0][1]
-        )
+        module = parse(Source("", _RECORD), edition=program.edition).module
+        start = _start(handlers[0][1])
         assert module is not None
         record = rewrite(module.cells[0], lambda node: replace(node, span=start))
         cells.append(replace(record, name_span=start))

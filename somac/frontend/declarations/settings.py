@@ -36,8 +36,9 @@ def with_setting_calls(program: Program) -> tuple[Program, list[Diagnostic]]:
         if not isinstance(node, n.Name | n.Assign) or node.name not in settings:
             return node
         declared = rewrite(settings[node.name].field.type, replace)
-        args = n.Str(node.name, (node.name,), span=node.span), replace(
-            type_value(declared), span=node.span
+        args = (
+            n.Str(node.name, (node.name,), span=node.span),
+            replace(type_value(declared), span=node.span),
         )
         if isinstance(node, n.Name):
             return n.Call(SETTING.name, args, span=node.span)

@@ -273,9 +273,8 @@ class _Evaluator:
         )
 
     def _completed(self, entries: dict[str, Value], declared: n.TypeRef) -> Value:
-        record, types = self._program.records.get(declared.name), field_types(
-            declared, self._program
-        )
+        record = self._program.records.get(declared.name)
+        types = field_types(declared, self._program)
         values = {
             key: self._converted(value, self._inner(types.get(key, inner_type(declared))))
             for key, value in entries.items()

@@ -115,8 +115,7 @@ def token_roles(standing: Standing, formula: Term) -> Candidates:
     roles, position = standing.request.field("roles"), t.variable("role")
     role = v.item_of(roles, position).atom
     return {
-        ROLE
-        + plain_words(name): t.exists(
+        ROLE + plain_words(name): t.exists(
             position, t.and_(roles.member(position), t.eq(role, t.string(name)))
         )
         for name in literals_compared_with([role], [formula])

@@ -268,9 +268,8 @@ def describe_failure(
         # Inside a loop, the rows are those at the start of the failing iteration.
         is_shown = t.has_role(term, "column") and (symbol.version or not any(versions))
         if is_shown and len(term.args) == 1:
-            table, has = tables[symbol.name], t.apply(
-                symbol._replace(path=(), part=HAS), "Bool", *term.args
-            )
+            table = tables[symbol.name]
+            has = t.apply(symbol._replace(path=(), part=HAS), "Bool", *term.args)
             if table.kind in ("slot", "machine") and model.knows(has) and len(facts) < HINT_FACTS:
                 facts.update(dict.fromkeys(_row_fact(term, table, has, model, printer)))
     # A field of a row already shows that it exists.

@@ -96,7 +96,8 @@ class FactFinder:
             if write.key is None or write.key.op != "constant":
                 self._has_other_keys.add(write.table.name)
             for path in self._paths(write.table):
-                value, location = v.descend(write.value or v.NULL, path, ()), (
+                value = v.descend(write.value or v.NULL, path, ())
+                location = (
                     write.table.name,
                     path,
                 )
@@ -240,9 +241,8 @@ def item_signs(types: RowTypes, table: Table) -> Iterator[Term]:
     """Yield the facts that a number in a stored List is not positive."""
     row, position = stored_row(types, BEFORE, table, KEY), t.variable("item")
     for path in (path for path in types.paths(table) if path.count(ITEM) == 1):
-        items, value = v.descend(row, path[: path.index(ITEM)], ()), v.descend(
-            row, path, [position]
-        )
+        items = v.descend(row, path[: path.index(ITEM)], ())
+        value = v.descend(row, path, [position])
         is_number = t.and_(items.member(position), value.is_(*EXACT))
         for test in (t.lt(value.number, ZERO), t.le(value.number, ZERO)):
             if value.may_be(*EXACT):

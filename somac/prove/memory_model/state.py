@@ -38,9 +38,8 @@ def written(below: Layer, guard: Term, key: Term, value: Value | None, name: str
         if value is None or part in (HAS, WRITTEN):
             return t.ite(hit, t.boolean(value is not None), below(path, part, sort, at))
         if part == IDENTITY:
-            inner, new = descend(value, path, at[1:]), t.apply(
-                Symbol("unknown", name, path), sort, *at
-            )
+            inner = descend(value, path, at[1:])
+            new = t.apply(Symbol("unknown", name, path), sort, *at)
             return t.ite(
                 hit, t.ite(inner.identified, inner.identity, new), below(path, part, sort, at)
             )

@@ -453,9 +453,8 @@ class Memory:
 
     def _enqueue(self, callee: Body, stored: list[Value], node: n.Later) -> None:
         code, run = self._code, self._run
-        jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
-            "pending", callee.root
-        )
+        jobs = self._tables.of("jobs", callee.root)
+        pending = self._tables.of("pending", callee.root)
         row = v.of_map(dict(zip(callee.params, stored, strict=True)), t.ZERO)
         run.write(jobs, self.free_key(jobs), row, node)
         key = code.ops.text(stored[0]) if stored else t.EMPTY
@@ -464,9 +463,8 @@ class Memory:
     def take_job(self, callee: Body, position: Term, removes: bool) -> list[Value]:
         """Return the arguments of the unfinished job of a handler at a position."""
         run = self._run
-        jobs, pending = self._tables.of("jobs", callee.root), self._tables.of(
-            "pending", callee.root
-        )
+        jobs = self._tables.of("jobs", callee.root)
+        pending = self._tables.of("pending", callee.root)
         run.assume(run.has(jobs, position))
         args = [v.field_of(run.row(jobs, position), name) for name in callee.params]
         key = self._code.ops.text(args[0]) if args else t.EMPTY

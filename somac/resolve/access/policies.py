@@ -51,9 +51,8 @@ def policies_of(program: Program) -> list[RowPolicy]:
 def _policies(program: Program) -> Iterator[RowPolicy]:
     for cell in program.all_cells:
         for one in sections(cell, n.Policy):
-            slot, body = slots_of(cell)[one.slot], handler_body(
-                cell, handlers_of(cell)[one.handler]
-            )
+            slot = slots_of(cell)[one.slot]
+            body = handler_body(cell, handlers_of(cell)[one.handler])
             yield RowPolicy(one, slot, body, operations_of(one), PUBLIC in one.annotations)
 
 

@@ -41,11 +41,14 @@ def _options_of(program: Program, cell: n.Cell) -> Iterator[tuple[str, WireOptio
         is_form = form_record(program, n.TypeRef(cell.name)) is not None
         yield cell.name, replace(options, omitted=omitted, is_form=is_form)
     elif variants := program.sums.get(cell.name):
-        yield cell.name, replace(
-            _of_fields(cell, ()),
-            tag=option_of(cell, notes.TAG) or "",
-            is_numeric=any(type(variant.wire) is int for variant in variants.values()),
-            other=option_of(cell, notes.OTHER) or "",
+        yield (
+            cell.name,
+            replace(
+                _of_fields(cell, ()),
+                tag=option_of(cell, notes.TAG) or "",
+                is_numeric=any(type(variant.wire) is int for variant in variants.values()),
+                other=option_of(cell, notes.OTHER) or "",
+            ),
         )
         for name, variant in variants.items():
             fields = [n.Param(*field) for field in variant.fields]

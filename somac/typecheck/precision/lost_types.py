@@ -520,8 +520,9 @@ class Search:
                         yield node, effect
                 how = facts.conversions.get(id(node))
                 if how and how.action in TO_TYPE and uses.need(node, facts.types[id(node)], how):
-                    yield node, _Effect(
-                        f"`{quoted(node)}` is not converted to {how.wanted.present}"
+                    yield (
+                        node,
+                        _Effect(f"`{quoted(node)}` is not converted to {how.wanted.present}"),
                     )
         exact, sent = (
             context.declarations.layouts.renamings(signatures.layouts.get(id(body.root), ""))

@@ -280,9 +280,12 @@ class _ReplicationChecker:
                 yield warned(f"{text} is not checked on replicas: {prospect.reason}"), ()
             elif prospect.diagram:
                 found = warned(f"{text}: violated {about}", CheckSubject("missed", (text,)))
-                yield found, (
-                    *prospect.diagram,
-                    *self.called(prospect.taken),
+                yield (
+                    found,
+                    (
+                        *prospect.diagram,
+                        *self.called(prospect.taken),
+                    ),
                 )
             elif text == CONVERGE:
                 yield self.claim(text)

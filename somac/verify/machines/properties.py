@@ -260,8 +260,9 @@ class VerifyConfig:
         for item in section.table.get("fair", ()):
             texts = [item] if isinstance(item, str) else item
             found = [_TRANSITION.fullmatch(text) for text in texts]
-            yield tuple((m[1], m[2]) for m in found if m is not None), str(
-                texts[0] if texts else ""
+            yield (
+                tuple((m[1], m[2]) for m in found if m is not None),
+                str(texts[0] if texts else ""),
             )
 
     def _check_final_and_fair(self) -> None:

@@ -121,9 +121,12 @@ class UnboundedMergeModel(_UnboundedModel):
 
     def initial(self) -> Iterator[Merged]:
         start = self.graph.initial
-        yield self._number(
-            AbstractState((LiveWrite(-1, 1, 1, EVERYBODY, 0),), (0,) * REPLICAS, False)
-        ), (start,) * 2
+        yield (
+            self._number(
+                AbstractState((LiveWrite(-1, 1, 1, EVERYBODY, 0),), (0,) * REPLICAS, False)
+            ),
+            (start,) * 2,
+        )
 
     def _number(self, form: AbstractState) -> int:
         found = self._numbers.setdefault(form, len(self.forms))

@@ -334,9 +334,8 @@ class MergeSystem(ReplicaSystem):
                 watches, bad, _ = self.observer.observe_change(started[at], before, after)
                 wrong += bad
                 begun = replaced(started, at, watches)
-            shows, has = replaced(shown, at, retained), replaced(
-                received, at, known | 1 << position
-            )
+            shows = replaced(shown, at, retained)
+            has = replaced(received, at, known | 1 << position)
             found.append((action, (writes, shows, has, begun, down, cut, client, wrong)))
 
     def _deliverable(self, writes: tuple[int, ...], known: int) -> list[int]:

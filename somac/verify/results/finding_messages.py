@@ -293,8 +293,7 @@ SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
     "twice": _twice,
     "lost": _lost,
     "backwards": lambda what, found: (
-        f"a node can show {with_article(what)} as '{found[0].names[1]}' after"
-        f" '{found[0].names[0]}'"
+        f"a node can show {with_article(what)} as '{found[0].names[1]}' after '{found[0].names[0]}'"
     ),
     "client": lambda what, found: (
         f"a client that switches nodes can see '{found[0].names[1]}' after '{found[0].names[0]}'"

@@ -368,8 +368,7 @@ class Membership:
         if member.state.status == SUSPECT:
             seconds = self.config.dead_ms / 1000
             return (
-                f"'{id}' may still be running: retry when it has been unreachable for {seconds:g} "
-                "s"
+                f"'{id}' may still be running: retry when it has been unreachable for {seconds:g} s"
             )
         if is_live(member.state):
             return f"'{id}' is {member.state.status}: stop it first, or use `soma cluster leave`"

@@ -409,8 +409,9 @@ class ClusterCore:
         self.quarantine.seen = self.causality.vector()
         self.retained_writes.before_drop_any()
         retained = self.quarantine.fill(
-            lambda write: (write.table, write.key) in journaled
-            or self.journal.may_be_only_copy(write)
+            lambda write: (
+                (write.table, write.key) in journaled or self.journal.may_be_only_copy(write)
+            )
         )
         if retained:
             self.causality.raise_target(self.quarantine.seen)

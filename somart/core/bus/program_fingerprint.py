@@ -110,9 +110,8 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         digests[lifecycle] = _digest([machine.stored(machine.initial)])
         if not cell.soma_steps(machine.name):
             for transition in machine.arrows:
-                source, target = machine.stored(transition.source), machine.stored(
-                    transition.target
-                )
+                source = machine.stored(transition.source)
+                target = machine.stored(transition.target)
                 digests[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
     return digests
 

@@ -47,9 +47,8 @@ class DatabaseUrl:
 
     def at(self, address: str) -> DatabaseUrl:
         """Return the URL of another `address`, with the same credentials and parameters."""
-        scheme, credentials = self.secret.partition("://")[0], self._location.removesuffix(
-            self._path
-        )
+        scheme = self.secret.partition("://")[0]
+        credentials = self._location.removesuffix(self._path)
         path, _, located = address.partition("?")
         others = [one for one in self.parameters if not one.startswith(_ADDRESS_PARAMETERS)]
         return DatabaseUrl(f"{scheme}://{credentials}{_with_query(path, [located, *others])}")

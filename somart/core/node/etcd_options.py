@@ -37,8 +37,7 @@ def parse_endpoint(text: str) -> Endpoint:
     port = parts.port or DEFAULT_PORT
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
         raise ValueError(
-            f"'{text}' is not a valid etcd endpoint: expected http://HOST:PORT or "
-            "https://HOST:PORT"
+            f"'{text}' is not a valid etcd endpoint: expected http://HOST:PORT or https://HOST:PORT"
         )
     if parts.path not in ("", "/") or parts.query or parts.fragment:
         raise ValueError(f"'{text}' is not a valid etcd endpoint: nothing may follow the port")

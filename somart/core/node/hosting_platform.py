@@ -78,9 +78,12 @@ def ignored_variables(parsed: Namespace, database: DatabaseUrl | None) -> Iterat
         yield PORT, f"{PORT} is set but ignored: {remedy} to listen on it"
     url = os.environ.get(DATABASE_URL, "").strip()
     if url and database is None:
-        yield DATABASE_URL, (
-            f"{DATABASE_URL} is set but ignored, so data is stored on the local disk: pass "
-            "--platform to store it in that database"
+        yield (
+            DATABASE_URL,
+            (
+                f"{DATABASE_URL} is set but ignored, so data is stored on the local disk: pass "
+                "--platform to store it in that database"
+            ),
         )
     elif url and database is not None and url != database.secret:
         yield DATABASE_URL, f"{DATABASE_URL} is set but ignored: data is stored in {database}"

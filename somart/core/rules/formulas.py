@@ -141,7 +141,9 @@ class FormulaEvaluator:
                 return (
                     value.name
                     if type(value) is Variant
-                    else text(value) if type(value) is str else ""
+                    else text(value)
+                    if type(value) is str
+                    else ""
                 )
             case "size":
                 return len(_members(value))

@@ -29,7 +29,6 @@ from .migrated import PendingMigrations
 from .model import DIGEST, KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of, to_json
 
 if TYPE_CHECKING:
-
     from ..executor.app import App
     from .judge import Verdict
     from .other_versions import OtherVersions

@@ -344,11 +344,14 @@ def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
             f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
             for prop in slot.props
         )
-        yield slot.table, Declaration(
-            (*sorted(properties),),
-            (*sorted(map(str, slot.indexes)),),
-            (),
-            rules_of(slot.props).persistent,
+        yield (
+            slot.table,
+            Declaration(
+                (*sorted(properties),),
+                (*sorted(map(str, slot.indexes)),),
+                (),
+                rules_of(slot.props).persistent,
+            ),
         )
     for machine in cell.soma_machines.values():
         edges = () if cell.soma_steps(machine.name) else machine.arrows

@@ -108,9 +108,10 @@ class Translator:
         variants: dict[str, tuple[str, dict[str, Convert]]] = {}
         for one in declared.variants:
             source, target = self._direction(one.name, one.stored)
-            variants[source] = target, {
-                f.name: self._renaming(parse_type(f.type)) for f in one.fields
-            }
+            variants[source] = (
+                target,
+                {f.name: self._renaming(parse_type(f.type)) for f in one.fields},
+            )
 
         def convert(value: Value) -> Value:
             if type(value) is not Variant or value.type_name != before:

@@ -28,7 +28,7 @@ def sortable(string: str) -> str:
 def from_sortable(string: str) -> str:
     """Return the String for a result of `sortable`."""
     if len(string) == PRECISE_LENGTH and _is_sortable(string):
-        return f"{string[:MILLISECOND_END]}{string[MILLISECOND_END + 1:]}Z"
+        return f"{string[:MILLISECOND_END]}{string[MILLISECOND_END + 1 :]}Z"
     return string
 
 

@@ -142,9 +142,8 @@ class Forwarder:
         self._results[call.result] += 1
         if (reply := call.outcome()) is None:
             return None
-        request.entity, request.call = reply.entity, CallContext(
-            ready.owner.soma_path, ready.info.name
-        )
+        request.entity = reply.entity
+        request.call = CallContext(ready.owner.soma_path, ready.info.name)
         request.call.rows_read, request.call.round_trips = reply.rows_read, reply.round_trips
         content = reply.status, reply.body, reply.content_type, reply.headers
         return Response(*content, error=reply.error, location=reply.location)

@@ -34,8 +34,10 @@ def test_a_purge_erases_deleted_data_from_all_files(scale, count, tmp_path):
         join(node, KEPT)
         assert post(node, "fill", n=3000).status == 200
         wait_until(
-            lambda: post(node, "by_mail", mail="").status == 200
-            and any(b"soma_index_" in one.read_bytes() for one in node.data.glob("soma.db*")),
+            lambda: (
+                post(node, "by_mail", mail="").status == 200
+                and any(b"soma_index_" in one.read_bytes() for one in node.data.glob("soma.db*"))
+            ),
             "the node has caught up, and the index is on disk",
         )
         assert post(node, "close", id=KEPT).status == post(node, "rejoin", id=KEPT).status == 200

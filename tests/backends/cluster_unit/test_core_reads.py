@@ -205,9 +205,11 @@ def test_scans_omit_a_deleted_key_that_awaits_handoff(down: int) -> None:
 
 def test_a_joining_node_omits_a_key_that_was_deleted_after_it_wrote_it() -> None:
     net = cluster(2)
-    net.watch = lambda sender, other, message: not (
-        type(message).__name__.startswith("Sync")
-        or (type(message).__name__ == "Batch" and other == "n3")
+    net.watch = lambda sender, other, message: (
+        not (
+            type(message).__name__.startswith("Sync")
+            or (type(message).__name__ == "Batch" and other == "n3")
+        )
     )
     late = net.add("n3", "n1")
     net.run(3_000)
@@ -228,9 +230,12 @@ def test_scans_find_a_tombstone_that_only_one_of_three_owners_has(deleter: int) 
     parts = {name: Shop.__dict__[name] for name in ("soma_name", "stock", "put")}
     shop = type("Shop", (Cell,), {**parts, "soma_scale": scale})
     net = cluster(3, spec=ProgramSpec("shop", (shop,)))
-    net.watch = lambda sender, other, message: type(message).__name__ not in (
-        "Batch",
-        "SyncRequest",
+    net.watch = lambda sender, other, message: (
+        type(message).__name__
+        not in (
+            "Batch",
+            "SyncRequest",
+        )
     )
     net.living[deleter - 1].call("put", "stock", "new", 1)
     net.run(300)

@@ -163,8 +163,8 @@ def test_a_newly_owned_segment_is_not_dropped() -> None:
 def test_nothing_is_dropped_until_all_live_owners_confirm() -> None:
     net = stocked(3, 60)
     before = {host.id: host.held("stock") for host in net.living}
-    net.watch = lambda one, other, message: not (
-        other == "n4" and type(message).__name__ in ("SyncEntries", "SyncSummary", "SyncDone")
+    net.watch = lambda one, other, message: (
+        not (other == "n4" and type(message).__name__ in ("SyncEntries", "SyncSummary", "SyncDone"))
     )
     net.add("n4", "n1")
     net.run(30_000)

@@ -303,8 +303,8 @@ def test_an_older_release_invalidates_the_version_index(tmp_path: Path) -> None:
     filled(tmp_path, SMALL).close()
     with closing(apsw.Connection(str(tmp_path / "soma.db"))) as file:
         names = dict(file.execute("SELECT name, tbl FROM soma_tables"))
-        file.execute(f'UPDATE "{names["#cluster.node"]}" SET value = \'99\' WHERE key = \'boot\'')
-        file.execute(f'UPDATE "{names[NOTES + "#stamps"]}" SET value = \'777 0 old~1\'')
+        file.execute(f"UPDATE \"{names['#cluster.node']}\" SET value = '99' WHERE key = 'boot'")
+        file.execute(f"UPDATE \"{names[NOTES + '#stamps']}\" SET value = '777 0 old~1'")
     with closing(EngineNode("n", tmp_path, cache=SMALL)) as node:
         assert on_disk(node)
         assert node.replica.version(NOTES, "key1") == (HlcTimestamp(777, 0, "old~1"), None)

@@ -403,7 +403,6 @@ def test_an_empty_tick_is_replicated(spec: ProgramSpec, member: Members) -> None
 def test_ticks_are_fenced_by_the_leaders_term(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 2) as (a, b):
-
             await until(lambda: a.etcd.fence().leads or b.etcd.fence().leads)
             leads, follows = (a, b) if a.etcd.fence().leads else (b, a)
             assert not follows.etcd.fence().leads

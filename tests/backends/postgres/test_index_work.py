@@ -217,10 +217,13 @@ def test_a_restore_builds_the_indexes_that_it_knows(database_url):
 
 
 def test_a_restore_builds_an_index_on_states(database_url):
-    program = NOTES + """
+    program = (
+        NOTES
+        + """
         state review { initial: draft  draft -> published }
         on publish(key: String) { transition(key, "published") }
         on drafts() { notes.keys |> filter(key => get_status(key) == "draft") }"""
+    )
     url = DatabaseUrl(database_url)
     entries = "select substr(entry, 9) from soma.entries order by 1"
     chunks = []

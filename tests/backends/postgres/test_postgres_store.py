@@ -138,9 +138,8 @@ COUNT = "select count(*) from soma.rows join soma.tables on id = table_id where 
 def test_concurrent_handlers_share_round_trips(database_url, monkeypatch):
     async def test():
         async with node(database_url, BANK) as one:
-            trips, runs = counted(monkeypatch, Connection, "run"), counted(
-                monkeypatch, one.store, "begin"
-            )
+            trips = counted(monkeypatch, Connection, "run")
+            runs = counted(monkeypatch, one.store, "begin")
             await together((one, "add", key) for key in [*map(str, range(100)), *["hot"] * 100])
             assert (len(trips) < 20, len(runs)) == (True, 200)
             assert await one("get", "hot") == 100

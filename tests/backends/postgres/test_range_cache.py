@@ -323,9 +323,8 @@ def test_random_calls_are_serializable_whatever_the_hints_say(setup, monkeypatch
         async with node(*setup) as a, node(*setup) as b:
             for one, other in ((a, b), (b, a)):
                 one.store.node.hints.on_commit = unreliable(rng, other)
-            model, hits = BankApp(App(compiled(SINGLE)), []), counted(
-                monkeypatch, CachedRead, "checks"
-            )
+            model = BankApp(App(compiled(SINGLE)), [])
+            hits = counted(monkeypatch, CachedRead, "checks")
             for done in range(0, 120 // len(setup[0]), 10):
                 await together([step(rng.choice([a, a, b])) for _ in range(10)])
                 steps = await a("steps")

@@ -45,7 +45,7 @@ def test_encodings_compare_as_their_values(values):
 def test_format_1_is_unchanged():
     row = TableEntry({"a": -1.5, "b": "x", "c": 120})
     assert index_of(".a:Float, .b:Any desc, .c:Int, .d:Bool").entries("k", row) == [
-        b"\x21\x7e\xce\xca\xff\0" b"\xcf\x87\xff" b"\x23\x8312\0" b"\x10\0" b"\xfek",
+        b"\x21\x7e\xce\xca\xff\0\xcf\x87\xff\x23\x8312\0\x10\0\xfek",
         b"\x01\0\0\0\0\0\x20\0\0\xfek",
     ]
     (entry,) = index_of(":String").entries("k", TableEntry("x" * 999))

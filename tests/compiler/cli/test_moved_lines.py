@@ -13,7 +13,7 @@ from somac.codegen.python.source_map import remap_lines
 
 
 def test_a_wrapped_line_keeps_its_source_location() -> None:
-    before = "def f(a):\n" f"    first = call({', '.join(['a'] * 60)})\n" "    return first\n"
+    before = f"def f(a):\n    first = call({', '.join(['a'] * 60)})\n    return first\n"
     after = format_module(before)
     rows = dict(remap_lines(before, after, [(1, "def"), (2, "first"), (3, "return")]))
     lines = after.splitlines()

@@ -66,7 +66,9 @@ def run_tests(tmp_path, monkeypatch, capsys):
 
 
 def test_requests_pass_through_the_whole_server(run_tests):
-    code, output = run_tests(SERVICE + """
+    code, output = run_tests(
+        SERVICE
+        + """
     test "routing, authentication, validation and the error handler" {
         let headers = { Authorization: "Token good", "X-Trace": "t" }
         assert send_request("GET", "/me", { headers, query: { q: "é" } }).body == ["ann", "t", "é"]
@@ -97,7 +99,8 @@ def test_requests_pass_through_the_whole_server(run_tests):
     }
     test "a failure is explained" { assert send_request("GET", "/crash?n=0").status == 200 }
     test "a mistyped option" { send_request("GET", "/me", { header: {} }) }
-    """)
+    """
+    )
     assert code == 1
     for expected in (
         "2 passed, 2 failed",
@@ -115,11 +118,14 @@ def test_a_crash_in_the_background_fails_the_test(run_tests, start):
 
 
 def test_intended_and_recovered_failures_pass(run_tests):
-    code, output = run_tests(JOBS + """
+    code, output = run_tests(
+        JOBS
+        + """
     test "recovers" { job()  advance_clock(0)  n.set("by", 1)  advance_clock(1min) }
     test "rejects" { rejected()  advance_clock(0) }
     test "stubbed" { stub("fetch", failure("reset"))  callback()  advance_clock(0) }
-    """)
+    """
+    )
     assert code == 0, output
     assert [word in output for word in ("A.divide crashed", "try later", "reset")] == [
         True,

@@ -193,9 +193,12 @@ def test_a_built_package_neither_contains_nor_shows_a_secret(soma, cell, shop, t
 @pytest.mark.slow
 def test_tests_have_their_own_values(soma, cell, shop):
     cell(f"PAY_KEY={KEY}\nFEE=7", ".env")
-    cell(SHOP + """test "assigns" {
+    cell(
+        SHOP
+        + """test "assigns" {
         FEE = 1  PAY_KEY = "assigned"  assert fee() + FEE == 2 }
-    test "starts afresh" { assert fee() == 30  assert header() == "Bearer from-file" }""")
+    test "starts afresh" { assert fee() == 30  assert header() == "Bearer from-file" }"""
+    )
     assert "PAY_KEY has no value in tests" in soma("test", shop).out
     cell("PAY_KEY=from-file", ".env.test")
     assert "2 passed" in soma("test", shop).out

@@ -69,16 +69,18 @@ def _field(name: str, pattern: n.Pattern) -> tuple[str, n.Pattern]:
 
 patterns = st.recursive(
     leaf_patterns,
-    lambda inner: st.lists(st.builds(_field, names, inner), max_size=2).map(
-        lambda fields: n.MapPattern(tuple(fields))
-    )
-    | st.builds(
-        _variant,
-        uppers,
-        st.none() | uppers,
-        st.none()
-        | st.lists(inner, max_size=2)
-        | st.tuples(st.lists(st.builds(_field, names, inner), max_size=2), st.booleans()),
+    lambda inner: (
+        st.lists(st.builds(_field, names, inner), max_size=2).map(
+            lambda fields: n.MapPattern(tuple(fields))
+        )
+        | st.builds(
+            _variant,
+            uppers,
+            st.none() | uppers,
+            st.none()
+            | st.lists(inner, max_size=2)
+            | st.tuples(st.lists(st.builds(_field, names, inner), max_size=2), st.booleans()),
+        )
     ),
     max_leaves=4,
 )

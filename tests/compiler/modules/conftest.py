@@ -14,7 +14,6 @@ MANIFEST = '[package]\nname = "app"\nedition = "2028"\nentry = "main.cell"\n'
 
 
 class Project:
-
     def write(self, files, manifest=""):
         Path("soma.toml").write_text(MANIFEST + manifest)
         for name, text in files.items():

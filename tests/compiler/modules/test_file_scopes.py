@@ -52,8 +52,9 @@ def test_stored_data_survives_a_namesake_and_a_move(project):
     assert (project.run(), project.codes()) == (SHOWN, [])
     main = Path("main.cell").read_text().replace("lib::orders", "shop::sales")
     assert project.write({"main": main, "shop/sales": ORDERS}).run() == SHOWN
-    assert project.write({"main": "cell App { on run() { show() } }\n" + POSTS + STAYS}).run() == (
-        SHOWN[1]
+    assert (
+        project.write({"main": "cell App { on run() { show() } }\n" + POSTS + STAYS}).run()
+        == (SHOWN[1])
     )
 
 

@@ -331,8 +331,10 @@ class _Writer:
                 lambda: f"{number()} {self._pick('<', '<=', '>', '>=', '==', '!=')} {number()}",
                 lambda: f"{self._pick('', '!')}{slot}.has({self._key()})",
                 lambda: f"{self._name('n', '1')} > 0",
-                lambda: f"get_status({self._key()}) {self._pick('==', '!=')} "
-                + f'"{self._pick(*STATES)}"',
+                lambda: (
+                    f"get_status({self._key()}) {self._pick('==', '!=')} "
+                    + f'"{self._pick(*STATES)}"'
+                ),
                 lambda: f"(({condition()}) {self._pick('&&', '||')} ({condition()}))",
             ],
             sums=[lambda: f"({slot}.values |> {self._pick('any', 'all')}(e => e > 0))"],

@@ -152,7 +152,8 @@ PAIRS = {
     "line items that are priced from another slot": (
         'memory { m: Map<Int, Int> [persistent] } rule "r" for o in orders { o.total >= 0 }'
         " on price(k: Int, x: Int [ge(§)]) { m.set(k, x) } "
-        + BUY % 'let total = sum(lines |> map(l => m[l.n] ?? fail(404, "no")))',
+        + BUY
+        % 'let total = sum(lines |> map(l => m[l.n] ?? fail(404, "no")))',
         "0",
         "-1",
     ),
@@ -161,12 +162,14 @@ PAIRS = {
         ' rule "r" for x in m { x == sum(orders.values |> map(o => sum_by(o.lines, "n"))) }'
         ' rule "one counter" for (k, x) in m { k == 1 }'
         " on open() { require orders.len == 0 else no  m.set(1, 0) } "
-        + BUY % 'let total = 0  for l in lines { m.set(1, (m[1] ?? fail(404, "no")) + §) }',
+        + BUY
+        % 'let total = 0  for l in lines { m.set(1, (m[1] ?? fail(404, "no")) + §) }',
         "l.n",
         "1",
     ),
     "days": (
-        STAY % ("Stay", "x.start < x.end && x.end - x.start <= 14d")
+        STAY
+        % ("Stay", "x.start < x.end && x.end - x.start <= 14d")
         + "on f(start: Date, n: Int [ge(1), le(§)]) {"
         " s.set(1, { start, end: add_days(start, n) }) }",
         "14",
@@ -185,7 +188,8 @@ PAIRS = {
         "0d",
     ),
     "an optional date": (
-        STAY % ("Stay", "x.back == () || x.back >= x.start")
+        STAY
+        % ("Stay", "x.back == () || x.back >= x.start")
         + "on f(start: Date, back: Date?) { require back == () || back + § > start else no"
         "  s.set(1, { start, end: start, back }) }",
         "1d",

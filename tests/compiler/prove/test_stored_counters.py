@@ -143,14 +143,18 @@ VARIANTS = {
     "cascade that leaves the counter": SLOT | CASCADE,
     "policy": {"more": 'policy "own" for t in tickets { t.user == caller.user }'},
     "upper bound": {"more": "on lose(id: Int) { tickets.delete(id) }"},
-    "reset": {"more": """on reset(id: Int) {
+    "reset": {
+        "more": """on reset(id: Int) {
             let e = events[id] ?? fail(404, "no such event")
             for t in tickets.values |> filter(t => t.event == id) { tickets.delete(t.id) }
             events.set(id, { ...e, booked: 0 })
-        }"""},
-    "sweep": {"more": """on ban(user: String) {
+        }"""
+    },
+    "sweep": {
+        "more": """on ban(user: String) {
             for t in tickets.values |> filter(t => t.user == user) { give_back(t.id, 0, user) }
-        }"""},
+        }"""
+    },
 }
 FAULTS = {
     "returns too much": {"returned": "2"},

@@ -80,7 +80,8 @@ _THEMES = {
         for o in r, b in r where o.«s == b.s¦n == b.n» { o.id == b.id }
         for o in r { (refs.values |> count(e => e == o.id)) < o.n }
         (r.values |> all(o => o.n == 1)) «&&¦||» (r.values |> all(o => o.n != 1 || o.s == "a"))
-        """ + "\n".join(f"for old -> new in r {{ {test} }}" for test in CHANGES),
+        """
+        + "\n".join(f"for old -> new in r {{ {test} }}" for test in CHANGES),
     ),
     "tuples": _Theme(
         "a: Map<Int, Int> [persistent]  tk: Map<(Int, String), Int>"

@@ -34,8 +34,7 @@ def test_full_capabilities_reproduce_the_papers_report() -> None:
         "P shard: 's' is a valid memory slot",
         "P shard 's' is [persistent] — data survives node restart",
         "P consistency: strong — [consistent] memory 's' with linearizable reads/writes",
-        "P CAP: CP mode — consistent + partition-tolerant"
-        " (availability reduced during partitions)",
+        "P CAP: CP mode — consistent + partition-tolerant (availability reduced during partitions)",
         "P scheduler: 'every' blocks run on leader node only (leader = lowest node ID)",
         "P quorum: 26/50 nodes needed — tolerates 24 failures",
         "P memory 'l' is node-local — not distributed (fast path)",

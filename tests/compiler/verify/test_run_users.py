@@ -38,9 +38,7 @@ TRANSFER = """on transfer(id: String, user: String) [POST "/transfers", role(adm
     asks.set(id, { ...asks[id] ?? fail(404, "no such ask"), user })
 }"""
 RESTART = 'on again(id: String) [POST "/reviews"] { review(id) }'
-AWAITS_AN_ASK = (
-    'on other() [POST "/other", role(admin)] ' '{ asks.set("", { user: "boss", org: 0 }) }'
-)
+AWAITS_AN_ASK = 'on other() [POST "/other", role(admin)] { asks.set("", { user: "boss", org: 0 }) }'
 
 
 def access(readers="false", head="rows(asks)", guard="", more=""):

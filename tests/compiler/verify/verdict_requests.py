@@ -136,9 +136,8 @@ class RequestTrial(Trial):
         super().__init__(seed, generator)
 
     async def _random_run(self):
-        verdict, assumed = verdict_of(self._eventually), dict(self._eventually.remarks).get(
-            "assumes"
-        )
+        verdict = verdict_of(self._eventually)
+        assumed = dict(self._eventually.remarks).get("assumes")
         self.counts[f"requests {verdict}{' with an assumption' if assumed else ''}"] += 1
         waiting = await self._orders_left_waiting()
         if assumed:

@@ -43,7 +43,9 @@ cell Api {
     on helper() { 1 }
 }
 """
-SHAPED = SHOP + """
+SHAPED = (
+    SHOP
+    + """
 cell Errors {
     on shape(error: Map) [error_handler] {
         if error.path == "/items/8" { return () }
@@ -53,6 +55,7 @@ cell Errors {
     }
 }
 """
+)
 PEN = '{"name": "pen", "cents": 5}'
 
 

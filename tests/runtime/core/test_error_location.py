@@ -54,11 +54,7 @@ def test_frames_outside_the_package_are_ignored(source_map: SourceMap) -> None:
 
 def test_error_location_format(source_map: SourceMap) -> None:
     assert render_error(caught(), source_map) == (
-        "error: require failed: here\n"
-        "  --> a.cell:2:5\n"
-        "  |\n"
-        "2 |     fail()\n"
-        "  |     ^\n"
+        "error: require failed: here\n  --> a.cell:2:5\n  |\n2 |     fail()\n  |     ^\n"
     )
     assert format_error("m", Location("b.cell", 12, 1, "x")) == (
         "error: m\n  --> b.cell:12:1\n   |\n12 | x\n   | ^\n"

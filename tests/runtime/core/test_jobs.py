@@ -184,10 +184,9 @@ def run(
     """Runs the body beside the dispatcher."""
 
     async def main() -> Shop:
-        with (
-            app
-            or App(program(edition=edition), StandaloneEngine(None, clock=WallClock())) as opened
-        ):
+        with app or App(
+            program(edition=edition), StandaloneEngine(None, clock=WallClock())
+        ) as opened:
             shop = Shop(opened, job_owner)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(shop.carry_out)

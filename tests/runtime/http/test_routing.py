@@ -115,8 +115,12 @@ WORDS = st.text(max_size=4).map(lambda word: json.dumps(word, ensure_ascii=len(w
 NUMBERS = st.from_regex(r"-?[0-9]{1,22}(\.[0-9]{1,22})?([eE][-+]?[0-9]{1,3})?", fullmatch=True)
 TEXTS = st.recursive(
     WORDS | NUMBERS | st.sampled_from(["null", "true", "-0", "NaN", '"\\ud800"']),
-    lambda inner: st.lists(inner).map(lambda items: f"[{','.join(items)}]")
-    | st.lists(st.tuples(WORDS, inner).map(":".join)).map(lambda items: f"{{{', '.join(items)}}}"),
+    lambda inner: (
+        st.lists(inner).map(lambda items: f"[{','.join(items)}]")
+        | st.lists(st.tuples(WORDS, inner).map(":".join)).map(
+            lambda items: f"{{{', '.join(items)}}}"
+        )
+    ),
     max_leaves=6,
 )
 

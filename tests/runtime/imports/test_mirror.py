@@ -146,9 +146,8 @@ main()
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
 def test_a_rehearsal_and_a_final_import(backend, source, tmp_path, capsys, request):
-    folder, url = tmp_path / "app", backend == "postgres" and request.getfixturevalue(
-        "database_url"
-    )
+    folder = tmp_path / "app"
+    url = backend == "postgres" and request.getfixturevalue("database_url")
     words = ["import", str(folder), source, *(["--database", url] if url else [])]
 
     def run(*more):

@@ -22,11 +22,14 @@ pytestmark = pytest.mark.slow
 
 
 def program(*levels):
-    return "\n".join(f"""cell {name} {{
+    return "\n".join(
+        f"""cell {name} {{
             memory {{ rows: Map<String, Int> [persistent] }}
             {level and f"scale {{ replicas: 3, consistency: {level} }}"}
             on add_{name}(key: String) {{ rows.set(key, 1)  rows.len }}
-        }}""" for name, level in zip("AB", levels, strict=True))
+        }}"""
+        for name, level in zip("AB", levels, strict=True)
+    )
 
 
 MIXED, EVENTUAL = ("eventual", "strong"), ("eventual", "eventual")

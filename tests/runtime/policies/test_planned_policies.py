@@ -43,8 +43,9 @@ PLANNED = {
     f"{OWNER} && d.size % 2 == 0": lambda d, c: d["owner"] == c.user and d["size"] % 2 < 1,
 }
 UNPLANNED = {
-    f"{OWNER} && d.size % len(caller.user) == 0": lambda d, c: d["owner"] == c.user
-    and d["size"] % 2 < 1
+    f"{OWNER} && d.size % len(caller.user) == 0": lambda d, c: (
+        d["owner"] == c.user and d["size"] % 2 < 1
+    )
 }
 PAGES = {
     "docs.values |> take(3)": lambda rows: rows[:3],

@@ -87,7 +87,9 @@ FAULTS = {
         SHOWS,
     ),
 }
-INTENDED = HOOK % (BYPASS, SETTLE) + """
+INTENDED = (
+    HOOK % (BYPASS, SETTLE)
+    + """
     on invite(req: Request, team: String, who: String) [POST "/invite", user] {
         require members.has((team, req.user)) else 403 "not a member"
         members.set((team, who), true)
@@ -101,6 +103,7 @@ INTENDED = HOOK % (BYPASS, SETTLE) + """
     on is_taken(id: Int) [GET "/taken", user, bypass_policies] { docs.has(id) }
     on audit(id: Int) [GET "/audit", role(admin)] { peek(id) }
 """
+)
 
 
 def write(folder, more):

@@ -152,14 +152,17 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
 def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(edition):
     pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
     constants = [call for call in pure if "=>" not in call]
-    source = "\n".join(f"""const C{at} = [{call}]
+    source = "\n".join(
+        f"""const C{at} = [{call}]
         setting S{at}: List = C{at}
         cell type R{at} {{ x: List = C{at} }}
         cell A{at} {{
             on given(x: List = C{at}) {{
                 [x, from_json("{{}}", R{at}).x, S{at}, C{at}]
             }}
-        }}""" for at, call in enumerate(constants))
+        }}"""
+        for at, call in enumerate(constants)
+    )
     app = App(compile_text(source, edition=edition))
     for at, call in enumerate(constants):
         *defaults, constant = map(repr, app.call(f"A{at}", "given"))

@@ -115,8 +115,7 @@ def test_html_pages_get_htmx_once() -> None:
     assert std.html(plain)["_body"] == plain
     bare = std.html("<!doctype html><body hx-get='/'>")["_body"]
     assert bare == (
-        '<!doctype html><script src="https://unpkg.com/htmx.org@2.0.4"></script>'
-        "<body hx-get='/'>"
+        "<!doctype html><script src=\"https://unpkg.com/htmx.org@2.0.4\"></script><body hx-get='/'>"
     )
 
 

@@ -113,7 +113,8 @@ def reported(source):
 def test_a_default_equals_its_constant_and_its_expression_at_run_time():
     rng = random.Random(1)
     cases = CONSTANTS + [("Int", arithmetic(rng, 2)) for _ in range(10)]
-    source = SHARED + "\n".join(f"""const C{at} = {value}
+    source = SHARED + "\n".join(
+        f"""const C{at} = {value}
         setting S{at}: {kind} = C{at}
         cell type R{at} {{ x: {kind} = C{at} }}
         cell A{at} {{
@@ -121,7 +122,9 @@ def test_a_default_equals_its_constant_and_its_expression_at_run_time():
                 [x, from_json("{{}}", R{at}).x, R{at} {{}}.x, _inner(), S{at}, C{at}, {value}]
             }}
             on _inner(x: {kind} = C{at}) {{ x }}
-        }}""" for at, (kind, value) in enumerate(cases))
+        }}"""
+        for at, (kind, value) in enumerate(cases)
+    )
     assert reported(source) == []
     app = Service(source).app
     for at, case in enumerate(cases):
@@ -251,7 +254,9 @@ def test_every_use_of_a_default_has_its_stored_form():
 
 
 def test_the_client_sends_the_defaults_that_the_server_has():
-    source = SHARED + """cell type Line { variants { Segment(Int, Int) } }
+    source = (
+        SHARED
+        + """cell type Line { variants { Segment(Int, Int) } }
         const BOX = Box { width: SIZE }
         const CIRCLE = Circle(SIZE)
         const LINE = Segment(1, SIZE)
@@ -261,6 +266,7 @@ def test_the_client_sends_the_defaults_that_the_server_has():
                 [a, b, c, d] == [BOX, CIRCLE, LINE, BLOB]
             }
         }"""
+    )
     client = generate(load_text(source, edition="2028").program, Manifest()).client.text
     method = next(x for x in ast.walk(ast.parse(client)) if getattr(x, "name", "") == "f")
     a, b, c, d = map(ast.literal_eval, method.args.defaults)

@@ -71,9 +71,9 @@ def test_comparisons_sorts_keys_and_indexes_agree(backend, request, tmp_path):
         for position, time in enumerate(TIMES, 1):
             assert app.Log.later_than(time) == [TIMES[position:]] * 7
         for prefix in sorted({time[:end] for time in TIMES for end in range(22, 30)}):
-            assert (
-                app.Log.starting(prefix) == [sum(t.startswith(prefix) for t in TIMES)] * 3
-            ), prefix
+            assert app.Log.starting(prefix) == [sum(t.startswith(prefix) for t in TIMES)] * 3, (
+                prefix
+            )
         (group,) = app.Log.extremes()
         assert [*group.values()][-2:] == [TIMES[0], TIMES[-1]]
         assert app.Log.remove(TIMES[1]) == len(TIMES) - 1

@@ -199,7 +199,7 @@ MEMBERS = [
     (lambda: ops.field(5, "y"), err("cannot access field 'y' on Int(SomaInt(5))")),
     (
         lambda: ops.field(Variant("T", "V"), "y"),
-        err("cannot access field 'y' on " 'Variant { type_name: "T", variant: "V", fields: Unit }'),
+        err('cannot access field \'y\' on Variant { type_name: "T", variant: "V", fields: Unit }'),
     ),
     (lambda: ops.method(MAP, "get", ("a",)), "1"),
     (lambda: ops.method({"1": 2}, "get", (1,)), "2"),

@@ -121,8 +121,10 @@ SCALARS = (
 KEYS = st.text(st.characters(exclude_categories=["Cs"]), max_size=5)
 JSON_VALUES = st.recursive(
     SCALARS,
-    lambda inner: st.lists(inner, max_size=4)
-    | st.dictionaries(KEYS, inner, max_size=4).map(lambda d: dict(sorted(d.items()))),
+    lambda inner: (
+        st.lists(inner, max_size=4)
+        | st.dictionaries(KEYS, inner, max_size=4).map(lambda d: dict(sorted(d.items())))
+    ),
     max_leaves=12,
 )
 

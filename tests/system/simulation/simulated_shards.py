@@ -164,9 +164,8 @@ class World:
         return parts, values
 
     async def transfer(self, parts):
-        names, key = sorted(self.rng.sample(NAMES, self.rng.choice((2, 3)))), self.rng.randrange(
-            KEYS
-        )
+        names = sorted(self.rng.sample(NAMES, self.rng.choice((2, 3))))
+        key = self.rng.randrange(KEYS)
         found, values = await self.read(names, [key])
         parts += found
         for part, value in zip(parts, values, strict=True):

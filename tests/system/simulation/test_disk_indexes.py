@@ -107,9 +107,8 @@ class Cluster(Stage):
 
     def traffic(self, calls, within):
         for _ in range(calls):
-            name, key = self.rng.choice(["put", "put", "put", "flip", "drop"]), self.rng.choice(
-                KEYS
-            )
+            name = self.rng.choice(["put", "put", "put", "flip", "drop"])
+            key = self.rng.choice(KEYS)
             args = (key, self.rng.randrange(4)) if name == "put" else (key,)
             self.world.after(self.rng.randrange(within), partial(self.call_any, name, *args))
 

@@ -172,7 +172,6 @@ def _value_of(given: object, call: CallState) -> Value:
 def _invoke(function: Callable[..., Any], args: Sequence[Value], call: CallState) -> Value:
     result = function(*args, **({ATTEMPT_PARAMETER: call} if _takes_attempt(function) else {}))
     if iscoroutine(result) or isasyncgen(result):
-
         if isasyncgen(result):
             return _exhaust(run_on_loop(result, call.on_interrupt), call)
         try:

@@ -59,7 +59,7 @@ def docs_page(document: Json, root: str, source: str) -> str:
         f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{title}</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         f'<style>{_STYLE}</style></head><body data-root="{escape(root)}">'
-        f'<header><h1>{escape(info["title"])}</h1>'
+        f"<header><h1>{escape(info['title'])}</h1>"
         f'<span class="dim">API, version {escape(info["version"])}</span>'
         f'<a href="{escape(source)}">openapi.json</a></header>'
         f'<main>{about}<nav>{links}<a href="#schemas">Schemas</a></nav>{_key(document)}'

@@ -27,7 +27,6 @@ from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 
 if TYPE_CHECKING:
-
     from ...bus.program_links import Links
     from ...executor.app import App
 

@@ -49,9 +49,8 @@ class Machine:
         self.home = home = _entity_table(cell)
         """The table of the slot that holds the entities, if there is one."""
         history = cell.app.spec.manifest.history
-        states, final = tuple(map(decl.stored, decl.states)), frozenset(
-            map(decl.stored, decl.final)
-        )
+        states = tuple(map(decl.stored, decl.states))
+        final = frozenset(map(decl.stored, decl.final))
         layout = MachineLayout(cell.soma_path, states[0], states, final, home, history)
         self.entities = engine.entities(self.table, layout)
         if decl.stored_states:

@@ -56,9 +56,11 @@ class PostgresLoader(BulkLoader):
         self, staged: StagedRows, tables: Sequence[PostgresTable]
     ) -> Generator[int, None, None]:
         with connect(self._pool.url) as connection, connection.transaction():
-            connection.execute(f"""set local statement_timeout = 0;
+            connection.execute(
+                f"""set local statement_timeout = 0;
                 set local idle_in_transaction_session_timeout = '{limits.BULK_IDLE_SECONDS}s';
-                select {MAINTAINED}, {self._pool.guard}""".encode())
+                select {MAINTAINED}, {self._pool.guard}""".encode()
+            )
             counts = [staged.count(table) for table in tables]
             for table in tables:
                 yield from _copy_rows(connection, staged, table)

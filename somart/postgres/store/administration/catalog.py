@@ -148,7 +148,7 @@ def _check_meta(meta: Mapping[str, str], program: str) -> None:
         raise SomaError(
             f"the database belongs to the program '{meta['program']}', and this is '{program}': "
             "give each program a database of its own or, if this one was renamed, set "
-            f"name = \"{meta['program']}\" under [package] in soma.toml"
+            f'name = "{meta["program"]}" under [package] in soma.toml'
         )
 
 

@@ -92,9 +92,8 @@ class _EntryQuery:
     def __init__(self, page: Page, index: Index, others: Intersection | None) -> None:
         self._page, self._index, self._others = page, index, others
         self._id = page.table.indexes[index].id
-        self._low, self._high = bytes_literal(self._id + page.low), bytes_literal(
-            self._id + page.high
-        )
+        self._low = bytes_literal(self._id + page.low)
+        self._high = bytes_literal(self._id + page.high)
 
     def in_order(self, test: str) -> str:
         """Return the query that reads the page's own range, if `test` holds."""

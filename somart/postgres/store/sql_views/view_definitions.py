@@ -153,7 +153,8 @@ _PARSED = {
 }
 """The strings that PostgreSQL may cast. It would also accept words such as `now`."""
 
-FUNCTIONS += KEY_FUNCTIONS + "".join(f"""
+FUNCTIONS += KEY_FUNCTIONS + "".join(
+    f"""
 create or replace function {SCHEMA}._{name.lower()}(item jsonb) returns {SCALARS[name].sql_type}
 language plpgsql immutable as $$
 begin
@@ -162,7 +163,9 @@ begin
 exception when data_exception then
     return null;
 end $$;
-""" for name, pattern in _PARSED.items())
+"""
+    for name, pattern in _PARSED.items()
+)
 
 _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()) * 1000)"
 _POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"

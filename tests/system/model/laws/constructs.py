@@ -138,7 +138,7 @@ def queries(program, rng):
         endings = [
             f'sort_by("{order.name}", "{rng.choice(["asc", "desc"])}") |> take(2)',
             f"sort_by({name}) |> drop(1) |> first()",
-            f'{rng.choice(["min_by", "max_by", "distinct"])}({name})',
+            f"{rng.choice(['min_by', 'max_by', 'distinct'])}({name})",
             f'agg("{order.name}", "count")',
             rng.choice(["len()", "last()", "any(r => r.edits > 0)"]),
         ]
@@ -564,9 +564,9 @@ def downloads(program, rng):
     body += "fetches.append(fetches.len)\nreturn «fetches.len»"
     program.add_route("GET count_fetch", {}, body, access=counted, weight=0)
     program.add_route("GET framed", {}, "return true", cell="Framed", weight=0)
-    program.cells["Framed"].options = (
-        '[header("X-Frame-Options", "DENY"), rate_limit(99, "1s", ip)]'
-    )
+    program.cells[
+        "Framed"
+    ].options = '[header("X-Frame-Options", "DENY"), rate_limit(99, "1s", ip)]'
     targets = ("/count_fetch", "/framed", "/count_fetch")
     program.last_calls += [Call("GET", target, None, USERS[0]) for target in targets]
     uploads = [
