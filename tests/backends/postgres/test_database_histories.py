@@ -31,12 +31,17 @@ def package(tmp_path_factory):
     return build_histories(tmp_path_factory.mktemp("histories"))
 
 
-def test_faults_cause_no_anomaly_but_a_planted_bug_does(package, tmp_path):
+def test_faults_cause_no_anomaly(package, tmp_path):
     quick = [one for one in FAULTS if one not in (pause_node, Deployment.silence_node)]
     with deployment(package, tmp_path, seed=1) as deployed:
         assert not violations(deployed.record(quick), tmp_path)
         assert forwarded(deployed.nodes)["answered"]
         assert not mismatches_after_restore(package, tmp_path, deployed.all_urls)
+
+
+@pytest.mark.soak
+def test_a_planted_bug_causes_an_anomaly(package, tmp_path):
+    with deployment(package, tmp_path, seed=1) as deployed:
         assert PLANTED_BUGS["ranges are not validated"].find(deployed)
 
 

@@ -292,6 +292,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.soak
 def test_the_law_finds_planted_faults(postgres_server, capsys):
     expected, _ = observe(postgres_server, 1, 1, capsys, reads_ahead=False)
     for name, plant in FAULTS.items():

@@ -16,7 +16,7 @@ def test_detectors_pass_on_correct_code(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-@pytest.mark.slow
+@pytest.mark.soak
 def test_an_injected_bug_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     mutant = MUTANTS[name]
     mutant.apply(monkeypatch)

@@ -148,7 +148,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_law_fails_for_a_planted_fault(fault, monkeypatch, capfd):
     owner, name, replacement, check, selection, action, call = FAULTS[fault]

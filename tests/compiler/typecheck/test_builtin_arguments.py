@@ -97,7 +97,7 @@ def test_check_reports_each_type_that_always_fails(offline):
     assert accepted_failures(templates(), offline) == [], hint
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("signature", "call"),
     [

@@ -168,22 +168,26 @@ def check_reverted(monkeypatch, name, generator, patches, part, symptom, trial=T
     assert not shows(seed)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", REVERTED)
 def test_the_law_finds_a_reverted_fix(name, monkeypatch):
     patch, *signs = REVERTED[name]
     check_reverted(monkeypatch, name, generate, [patch], *signs)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", REVERTED_FOR_USERS)
 def test_the_law_for_several_users_finds_a_reverted_fix(name, monkeypatch):
     check_reverted(monkeypatch, name, generate_with_users, *REVERTED_FOR_USERS[name])
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", REVERTED_FOR_HIDDEN_ROWS)
 def test_the_law_for_hidden_rows_finds_a_reverted_fix(name, monkeypatch):
     check_reverted(monkeypatch, name, generate_with_hidden_rows, *REVERTED_FOR_HIDDEN_ROWS[name])
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("name", REVERTED_FOR_REQUESTS)
 def test_the_law_for_requests_finds_a_reverted_fix(name, monkeypatch):
     patch, part = REVERTED_FOR_REQUESTS[name]

@@ -28,6 +28,7 @@ def test_every_environment_ends_with_the_same_rows(backend, script, merge, reque
     assert events["kills during a backfill"] or backend != "single"
 
 
+@pytest.mark.soak
 def test_the_law_finds_a_backfill_that_repeats_a_row_after_a_kill():
     with pytest.raises(AssertionError, match="the rows differ"):
         check_history_law(0, "single", script=COUNTED, is_faulty=True)

@@ -213,6 +213,7 @@ def test_a_team_observes_no_calls_of_a_namesake_in_another_tenant(backend, is_na
     assert trio.run(violations, backend, is_named, seeds, BY_CLAIMS) == []
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_fails_if_users_are_compared_by_name(backend, monkeypatch):
     monkeypatch.setattr(claim_digests.ClaimDigests, "of", lambda *_: "")
@@ -232,6 +233,7 @@ REVERTED = {
 }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("fix", REVERTED)
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_fails_without_each_fix(backend, fix, monkeypatch):

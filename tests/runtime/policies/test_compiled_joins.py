@@ -231,7 +231,7 @@ async def without_seven(*args):
     return [value for value in await query_joins.join_values(*args) if value != 7]
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("module", "name", "fault"),
     [

@@ -310,6 +310,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("backend", "body", "fault"), FAULTS.values(), ids=FAULTS, indirect=["backend"]
 )

@@ -192,6 +192,7 @@ def test_hidden_rows_change_no_response_of_straight_line_code(backend, seeds, st
     assert len({handler for handler, _ in straight_runs}) > 0.75 * len(READS)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("leak", LEAKS)
 @pytest.mark.parametrize("backend", ["postgres"], indirect=True)
 def test_the_law_finds_a_leak_in_straight_line_code(backend, plant, leak):
@@ -200,6 +201,7 @@ def test_the_law_finds_a_leak_in_straight_line_code(backend, plant, leak):
         trio.run(check_seeds, backend, UNSHARDED, 4)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_finds_a_count_of_hidden_rows(backend, monkeypatch):
     def always_exact(*args):
@@ -284,6 +286,7 @@ def test_hidden_rows_change_nothing_in_a_run_or_its_jobs(backend, seeds):
         assert actual == (state, reads)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_fails_if_a_run_acts_as_the_system(backend, monkeypatch):
     monkeypatch.setattr(RunRecord, "identity", SYSTEM)

@@ -223,6 +223,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=FAULTS)
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_finds_planted_faults(backend, fault, monkeypatch):

@@ -172,6 +172,7 @@ def test_straight_line_code_equals_the_ordinary_handler(backend, straight_runs):
     assert {handler for handler, is_exact in straight_runs if is_exact} == {"proved"}
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_law_finds_a_planted_fault(backend, plant, fault):
     plant(FAULTS[fault])

@@ -143,6 +143,7 @@ def test_a_page_reads_only_the_rows_of_its_caller(backend, policies, query, conf
     trio.run(check_pages, backend, policies, query, confirmed)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_law_fails_if_a_policy_gets_a_wrong_value(backend, monkeypatch):
     monkeypatch.setattr(query_policies, "partial_row", lambda _: ([], {"org": 0}))

@@ -26,7 +26,7 @@ def test_a_step_changes_no_result(seed):
     check_step_law(seed, "sqlite", SIZE)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize(("symptom", "first"), [("results differ", 4), ("the run is parked", 7)])
 def test_the_law_finds_variables_that_have_only_their_stored_types(symptom, first, monkeypatch):
     monkeypatch.setattr(SequentialTypes, "_add", lambda *_: None)

@@ -56,6 +56,12 @@ REVERTED_FIXES = {
 """A seed, the attribute to replace, its replacement, and the symptom."""
 
 
+@pytest.mark.parametrize("seed", sorted({seed for seed, *_ in REVERTED_FIXES.values()}))
+def test_the_law_holds_where_it_needs_a_fix(seed):
+    check_law(seed, "standalone", seeds_per_program=3)
+
+
+@pytest.mark.soak
 @pytest.mark.parametrize("fix", REVERTED_FIXES)
 def test_the_law_fails_without_a_fix(fix, monkeypatch):
     seed, *replacement, symptom = REVERTED_FIXES[fix]

@@ -108,6 +108,7 @@ def store_an_unread_row(deployment, rng):
     expect_success("eval", *deployment.endpoint, "--write", "unread.append(1)")
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("false_law", "subject"),
     [

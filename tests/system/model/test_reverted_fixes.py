@@ -8,7 +8,7 @@ from tests.system.model.model_backends import BACKENDS
 from tests.system.model.model_trial import Trial
 from tests.system.model.reverted_fixes import BUGS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.soak
 
 SEEDS = 300
 

@@ -1,4 +1,4 @@
-"""Planted bugs are found: a sample here, all of them in the soak run."""
+"""Planted bugs are found: a sample here, all of them in `simulate_campaign mutants`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_enough_bugs_are_injected() -> None:
     assert all(mutant.plant.__doc__ for mutant in MUTANTS.values())
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.parametrize("name", SAMPLE)
 def test_an_injected_bug_is_found(name: str) -> None:
     assert MUTANTS[name].found(30) is not None

@@ -45,6 +45,7 @@ def test_a_seed_determines_the_run():
     assert outcomes[0] == outcomes[1] != outcomes[2]
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug):
     source, (right, wrong) = inspect.getsource(two_phase), BUGS[bug]
