@@ -55,7 +55,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3]
+        goal:
+          - test
+          - test-slow TURN=1
+          - test-slow TURN=2
+          - test-slow TURN=3
+          - test-slow TURN=4
     # .ci/run installs Debian's packages, and the fault tests create network namespaces and mounts.
     container:
       image: python:3.11-bookworm
@@ -67,7 +72,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run test TESTS=tests SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: .ci/run ${{ matrix.goal }}
 
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

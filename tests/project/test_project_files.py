@@ -13,10 +13,11 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from somac import __version__
+from tests.support.durations import TURNS
 from tests.support.paths import ROOT
 
 TARGETS = ["help", "venv", "lock", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
-TARGETS += ["test-slow", "durations"]
+TARGETS += ["test-slow", "turn", "durations"]
 
 
 @pytest.mark.slow
@@ -34,6 +35,41 @@ def test_every_target_can_be_made(target: str) -> None:
         ["make", "-n", target], cwd=ROOT, capture_output=True, text=True, timeout=60
     )
     assert done.returncode == 0, done.stderr
+
+
+def turn_of(folder, *variables):
+    """Return the turn that `make turn` announces in a folder, and check that it runs it."""
+    environment = {"PATH": os.environ["PATH"]}  # an outer make passes its own `TURN` down
+    command = ["make", "-n", "-f", ROOT / "Makefile", "-o", ".venv/.ready", "turn", *variables]
+    recipe = subprocess.check_output(command, cwd=folder, env=environment, text=True, timeout=60)
+    (turn,) = set(re.findall(r"(?:turn |TURN=)(\d+)", recipe))
+    assert f"turn {turn} of {TURNS}" in recipe
+    assert f"--turn {turn}" in recipe
+    return int(turn)
+
+
+@pytest.mark.slow
+def test_commits_select_every_turn_and_any_turn_can_be_repeated(tmp_path):
+    assert turn_of(tmp_path) == 1
+    environment = {"PATH": os.environ["PATH"]}
+    for role in ("AUTHOR", "COMMITTER"):  # fixed values give fixed hashes
+        environment[f"GIT_{role}_NAME"] = "test"
+        environment[f"GIT_{role}_EMAIL"] = "test@example.com"
+        environment[f"GIT_{role}_DATE"] = "2027-01-01T00:00:00Z"
+    subprocess.run(["git", "init", "-q"], cwd=tmp_path, env=environment, check=True)
+    selected = set()
+    for _ in range(20):
+        commit = ["git", "commit", "-q", "--allow-empty", "-m", "Change"]
+        subprocess.run(commit, cwd=tmp_path, env=environment, check=True)
+        selected.add(turn_of(tmp_path))
+    assert selected == set(range(1, TURNS + 1))
+    assert {turn_of(tmp_path, f"TURN={turn}") for turn in selected} == selected
+
+
+def test_the_workflow_runs_every_turn():
+    workflow = (ROOT / ".github" / "workflows" / "ci.yml").read_text("utf-8")
+    turns = re.findall(r"- test-slow TURN=(\d+)", workflow)
+    assert list(map(int, turns)) == list(range(1, TURNS + 1))
 
 
 @pytest.mark.slow

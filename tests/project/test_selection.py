@@ -1,4 +1,4 @@
-"""`make quick` starts no server, and the parts and shards of CI together run every test once."""
+"""`make quick` starts no server, and the parts and turns of CI together run every test once."""
 
 import os
 import re
@@ -7,7 +7,14 @@ import sys
 import pytest
 
 from tests.support import forked
-from tests.support.durations import BUDGET_SECONDS, read_durations, slow_cases, subjects_of
+from tests.support.durations import (
+    BUDGET_SECONDS,
+    TURNS,
+    read_durations,
+    slow_cases,
+    slow_turns,
+    subjects_of,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -50,15 +57,30 @@ def test_quick_omits_slow_tests_and_fails_those_with_a_server(tmp_path, outcomes
     assert list(outcomes().values()) == ["PASSED"] * 5
 
 
-def test_shards_partition_the_tests_and_a_sample_has_every_function(tmp_path, outcomes):
+def test_a_sample_has_every_function(tmp_path, outcomes):
     for name in "abcdefgh":
         (tmp_path / f"test_{name}.py").write_text(
             f"import pytest\n@pytest.mark.parametrize('n', range(5))\ndef test_{name}(n): pass\n"
         )
-    first, second = outcomes("--shard=1/2"), outcomes("--shard=2/2")
-    assert 0 < len(first) < 40
-    assert sorted([*first, *second]) == list(outcomes())
     assert [name[0] for name in outcomes("--cases=2")] == sorted("abcdefgh" * 2)
+
+
+def test_each_turn_has_the_main_part_and_its_own_slow_cases(tmp_path, outcomes):
+    (tmp_path / "test_it.py").write_text(
+        "import pytest\n"
+        "@pytest.mark.parametrize('n', range(12))\ndef test_costly(n): pass\n"
+        "def test_new(): pass\n"
+    )
+    lines = [f"{9000 + n} test_it.py::test_costly[{n}]\n" for n in range(12)]
+    (tmp_path / "durations.txt").write_text("".join(lines))
+    main, slow = outcomes("--part=main"), []
+    assert list(main) == ["costly[0]", "new"]
+    for turn in range(1, TURNS + 1):
+        own = outcomes("--part=slow", f"--turn={turn}")
+        assert own
+        assert outcomes(f"--turn={turn}") == main | own
+        slow += own
+    assert sorted([*main, *slow]) == sorted(outcomes())
 
 
 def test_the_parts_partition_the_tests_and_a_new_test_is_in_the_main_part(tmp_path, outcomes):
@@ -95,6 +117,30 @@ def test_recording_counts_child_processes_and_keeps_what_it_has_not_measured(tmp
     recorded = {name: float(seconds) for seconds, name in lines}
     assert recorded.pop("child") >= 0.3
     assert recorded == {"failing": 7.0, "omitted": 7.0}
+
+
+def test_recording_all_cases_forgets_those_that_no_longer_run(tmp_path, outcomes):
+    (tmp_path / "test_it.py").write_text(
+        "import pytest\n"
+        "@pytest.mark.soak\ndef test_moved(): pass\n"
+        "@pytest.mark.parametrize('n', [1])\ndef test_failing(n): assert False\n"
+    )
+    file = tmp_path / "durations.txt"
+    old = ("moved", "failing[1]", "failing[2]")
+    file.write_text("".join(f"7.0 test_it.py::test_{name}\n" for name in old))
+    outcomes("--record-durations", "-m", "not soak", "test_it.py")
+    assert file.read_text().count("7.0") == 3
+    outcomes("--record-durations", "-m", "not soak")
+    assert file.read_text().splitlines()[1:] == ["7.0 test_it.py::test_failing[1]"]
+
+
+def test_the_turns_partition_the_committed_slow_cases_and_cost_the_same():
+    durations = read_durations()
+    turns = slow_turns(durations).values()
+    assert sorted(case for turn in turns for case in turn) == sorted(slow_cases(durations))
+    costs = [sum(durations[case] for case in turn) for turn in turns]
+    assert len(costs) == TURNS
+    assert max(costs) < 1.01 * min(costs)
 
 
 def test_the_committed_durations_give_the_main_part_every_subject_within_its_budget():
