@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from ..check.contracts.face_contracts import KINDS_OF_AGENT
 from ..check.names.duplicate_declarations import signatures
-from ..check.storage.slot_properties import PropertyTable, property_table
 from ..check.types.declared_types import misspellings
 from ..frontend import nodes as n
 from ..frontend.base.lazy_dataclass import Frozen
@@ -18,6 +17,7 @@ from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections
 from ..frontend.syntax.lexer import ScanResult, Token, scan
 from ..frontend.syntax.printer import params_text
 from ..frontend.text_edits import Edit
+from ..resolve.annotations.slot_properties import PropertyTable, property_table
 
 
 class Fix(Frozen):

@@ -10,12 +10,12 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
+from ..resolve.annotations.slot_properties import PropertyTable, property_table
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import calls
 from ..resolve.code.effects import ProgramEffects, effects_of
 from ..resolve.code.name_resolution import Resolution, resolve
 from ..typecheck import ProgramTypes, infer
-from .storage.slot_properties import PropertyTable, property_table
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,6 @@ from somart.core.http.auth.secrets import variables_in
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
 from ..check.contracts.memory_budget import size_in_bytes
-from ..check.storage.slot_properties import implied_properties, property_table
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.declarations.settings import setting_text
@@ -25,6 +24,7 @@ from ..resolve.annotations.scale_settings import (
     program_entries,
     scale_of,
 )
+from ..resolve.annotations.slot_annotations import slot_annotations
 
 PRE_STOP_SECONDS = 5
 """How long a pod serves before it gets SIGTERM. Kubernetes counts this towards the grace period."""
@@ -205,14 +205,14 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
             "only cells with a `scale` section store their memory in PostgreSQL: "
             "add `scale { replicas: 2 }` to a cell"
         )
-    properties, encrypted = property_table(program), False
+    encrypted = False
     for cell in program.all_cells:
         for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-            names = {*(p.name for p in slot.properties), *implied_properties(slot, properties)}
-            if is_shared_slot(program, cell, names):
-                encrypted |= "encrypted" in names
-            elif "persistent" in names:
-                remedy = "remove `local`" if "local" in names else "give its cell `scale`"
+            annotations = slot_annotations(program, slot)
+            if is_shared_slot(program, cell, slot):
+                encrypted |= annotations.encrypted
+            elif annotations.persistent:
+                remedy = "remove `local`" if annotations.local else "give its cell `scale`"
                 raise ValueError(
                     f"slot '{cell.name}.{slot.name}' is stored on a node's disk, and stateless "
                     f"nodes have none: {remedy}, or make it [ephemeral]"

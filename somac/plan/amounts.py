@@ -15,6 +15,7 @@ from ..frontend.base.limits import BOUND_TERMS
 from ..frontend.catalogue.builtins import Items, items_of
 from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.settings import setting_read
+from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.name_resolution import FoundSlot
 from ..resolve.code.scopes import Var
 from .code import Args, Code, text_of
@@ -130,8 +131,7 @@ def _smallest(bounds: Iterable[Bound]) -> Bound:
 
 
 def capacity_of(found: FoundSlot) -> int | None:
-    args = (arg for one in found[1].properties if one.name == "capacity" for arg in one.args)
-    return next((arg.value for arg in args if isinstance(arg, n.Int)), None)
+    return written_annotations(found[1]).capacity
 
 
 class Amounts:

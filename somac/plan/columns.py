@@ -14,7 +14,8 @@ from ..frontend.base.limits import QUERY_INLININGS
 from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ..frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ..frontend.program import sections
-from ..resolve.annotations.scale_settings import consistency_of, is_replicated, shards_of
+from ..resolve.annotations.scale_settings import consistency_of, shards_of
+from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import is_plain, literal_string
 from ..resolve.code.name_resolution import FoundSlot, LocalCall
@@ -60,7 +61,7 @@ def is_spread(found: FoundSlot) -> bool:
     """Return whether each node of an eventually consistent cluster holds a part of a slot."""
     cell, slot = found
     is_sharded = consistency_of(cell) != "strong" and slot.name in shards_of(cell)
-    return is_sharded and is_replicated(cell, [one.name for one in slot.properties])
+    return is_sharded and not written_annotations(slot).is_per_process
 
 
 class ColumnFinder:

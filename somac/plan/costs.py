@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, reduce
 from itertools import groupby
@@ -20,7 +20,9 @@ from ..frontend.program import sections
 from ..resolve.access.policies import RowPolicy, policies_at, policies_of
 from ..resolve.access.rights import is_exempt, rights_of
 from ..resolve.annotations.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
-from ..resolve.annotations.unique_fields import UNIQUE, can_enforce_unique, unique_fields
+from ..resolve.annotations.slot_annotations import slot_annotations
+from ..resolve.annotations.slot_properties import UNIQUE
+from ..resolve.annotations.unique_fields import can_enforce_unique, unique_fields
 from ..resolve.annotations.wire_options import streams_files
 from ..resolve.batched_reads import batched_reads, may_stop
 from ..resolve.code.bodies import Body
@@ -57,7 +59,6 @@ _BOOKKEEPING = {
     Effect.ENQUEUE: 3,
 }
 """The most rows of the runtime's own tables that one operation reads."""
-_READS_OLD_ROW = frozenset({"ttl", "retain", "immutable", "versioned", "capacity", UNIQUE})
 _REPORTS = ("agg", "aggregate", "sum", "distinct", "count", "len")
 _UNIT = n.Unit()
 
@@ -88,15 +89,11 @@ class ProgramCosts:
     """
 
     def __init__(
-        self,
-        plans: ProgramPlans,
-        properties: Callable[[n.Slot], Collection[str]],
-        is_lenient: bool = False,
-        warnings_only: bool = False,
+        self, plans: ProgramPlans, is_lenient: bool = False, warnings_only: bool = False
     ) -> None:
         self.is_lenient = is_lenient
         self.warnings_only = warnings_only
-        self.plans, self.code, self.properties = plans, plans.code, properties
+        self.plans, self.code = plans, plans.code
         self.calls: dict[Instance, _CallCost] = {}
         """The latest call of each instance, in which the stages that it has deferred are costed."""
         self._known: dict[tuple[int, str], tuple[Cost, Amount | None]] = {}
@@ -112,7 +109,7 @@ class ProgramCosts:
         instance, rights = self.plans.pipelines.of(body), rights_of(self.plans.program)
         cost = self.of_call(instance, ())[0] if rights.is_restricted(body) else _FREE
         if rights.is_restricted(body) and rights.kept_slots(body):
-            of_job = ProgramCosts(self.plans, self.properties, self.is_lenient, self.warnings_only)
+            of_job = ProgramCosts(self.plans, self.is_lenient, self.warnings_only)
             of_job.kept = rights.kept_slots(body)
             cost |= of_job.of_call(instance, ())[0]
         if rights.may_be_system(body):
@@ -194,7 +191,7 @@ class ProgramCosts:
         """The costs of code that runs as the system, as policies and rules do."""
         if not self.is_restricted:
             return self
-        costs = ProgramCosts(self.plans, self.properties, self.is_lenient, self.warnings_only)
+        costs = ProgramCosts(self.plans, self.is_lenient, self.warnings_only)
         costs.is_restricted = False
         return costs
 
@@ -210,21 +207,20 @@ class ProgramCosts:
                 )
 
     def reads(self, slot: FoundSlot, rows: Bound, round_trips: Bound) -> Cost:
-        is_remote = is_shared_slot(self.code.program, slot[0], self.properties(slot[1]))
+        is_remote = is_shared_slot(self.code.program, *slot)
         return Cost(rows, round_trips if is_remote else ZERO)
 
     def missing_index(self, slot: n.Slot, node: n.Node, is_log: bool = False) -> Cost:
         """Return the cost of a lookup by index if the slot cannot have one."""
-        properties = self.properties(slot)
-        is_sealed = "encrypted" in properties and "ephemeral" not in properties
-        if not (is_log or is_sealed):
+        annotations = slot_annotations(self.code.program, slot)
+        if not (is_log or annotations.is_encrypted_on_disk):
             return _FREE
         reason = "a List has no index" if is_log else "an encrypted slot has no index on disk"
         text = f"grows with the slot {slot.name}, because {reason}"
-        return _hidden_work(Growth.SLOT, text, node, "persistent" in properties)
+        return _hidden_work(Growth.SLOT, text, node, annotations.persistent)
 
     def scan(self, slot: n.Slot, node: n.Node, reason: str = "", advice: str = "") -> Cost:
-        is_persistent = "persistent" in self.properties(slot)
+        is_persistent = slot_annotations(self.code.program, slot).persistent
         text = f"grows with the slot {slot.name}{reason}"
         return _unbounded(Growth.SLOT, text, node, is_persistent, advice)
 
@@ -403,7 +399,7 @@ class _CallCost:
         return once + once + once if operation.effects & Effect.WRITE_DATA else once
 
     def _slot_operation(self, operation: Operation, slot: FoundSlot) -> Cost:
-        name, properties = operation.name, self._costs.properties(slot[1])
+        name, annotations = operation.name, slot_annotations(self._code.program, slot[1])
         if name in ("values", "keys", "list"):  # as a Map in a guard, or with stray arguments
             return self._costs.scan(slot[1], operation.node)
         rows = {"get": 1, "has": 1, "delete": 1, "len": 2}.get(name, 0)
@@ -412,11 +408,11 @@ class _CallCost:
             if any(block.invariants and slot[1] in block.slots for block in blocks):
                 rows += 3
         if name in ("set", "append"):
-            rows += any(one in _READS_OLD_ROW or one.startswith("max_") for one in properties)
+            rows += annotations.write_reads_old_row
             rows += 2 * len(unique_fields(self._code.program, slot[1]))
-            if "capacity" in properties:
+            if annotations.has_capacity:
                 rows += 2
-            if "evict" in properties:
+            if annotations.evicts:
                 rows += 2
         cost = self._costs.reads(slot, Bound.of(rows), Bound.of(rows))
         if name in ("set", "append") and (uniques := unique_fields(self._code.program, slot[1])):
@@ -616,7 +612,7 @@ class _QueryCost:
 
     def _may_read_all(self) -> bool:
         """Return whether no route confines a persistent slot to some key or closed range."""
-        is_persistent = "persistent" in self._costs.properties(self._slot[1])
+        is_persistent = slot_annotations(self._costs.code.program, self._slot[1]).persistent
         return is_persistent and not any(map(self._is_confined, self._plan.routes))
 
     def _is_confined(self, route: Route) -> bool:
@@ -715,7 +711,7 @@ class _QueryCost:
         plans, types = self._costs.plans, self._costs.code.types
         keys = [self._plan.layout.key]
         cell, slot = self._slot
-        is_enforced = can_enforce_unique(cell, is_replicated(cell, self._costs.properties(slot)))
+        is_enforced = can_enforce_unique(cell, is_replicated(plans.program, cell, slot))
         if is_enforced and unique_fields(plans.program, slot):
             keys += [one.columns for one in plans.declared(self._slot, UNIQUE)]
         for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):

@@ -6,11 +6,11 @@ from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ..frontend.program import LIVE_KINDS, Program
-from ..resolve.annotations.scale_settings import is_shared
+from ..resolve.annotations.scale_settings import is_shared, is_shared_slot
+from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body
 from ..resolve.code.jobs import is_outside
 from .pipelines import pipelines_of
-from .read_slots import is_in_database
 from .read_terms import Unplannable
 from .read_tracing import READING, Trace
 
@@ -43,7 +43,7 @@ def read_plan(program: Program, body: Body) -> r.Terms | str:
 
 def _uses_database(program: Program, body: Body) -> bool:
     return body.cell.kind in LIVE_KINDS and any(
-        is_in_database(program, read.slot) if read.slot else is_shared(program, read.body.cell)
+        is_shared_slot(program, *read.slot) if read.slot else is_shared(program, read.body.cell)
         for read, _ in pipelines_of(program).code.effects.reached(
             body, READING | Effect.WRITE_SLOT | Effect.STATE
         )
@@ -60,6 +60,6 @@ def _obstacle(program: Program, body: Body) -> str:
     if is_outside(body) or (body.handler and "record" in body.handler.annotations):
         return f"it is marked [{'outside' if is_outside(body) else 'record'}]"
     for slot in (read.slot for read, _ in effects.reached(body, READING)):
-        if slot and any(prop.name == "evict" for prop in slot[1].properties):
+        if slot and slot_annotations(program, slot[1]).evicts:
             return f"'{slot[1].name}' has `evict`, so a read may have to be recorded"
     return ""

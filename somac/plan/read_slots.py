@@ -10,9 +10,9 @@ from somart.core.base.limits import QUERY_PROBE_KEYS
 from somart.core.model import query as q
 from somart.core.model import read_plan as r
 
-from ..frontend.program import Program
 from ..resolve.access.policies import restricting, slots_at
 from ..resolve.annotations.scale_settings import is_shared_slot
+from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation
 from ..resolve.code.name_resolution import FoundSlot
@@ -67,9 +67,9 @@ class SlotReads:
         result = row = build.read(op, self._name(slot), build.operand(key))
         if (hides := self._hides_rows(slot)) != build.false and self._tests_values(slot):
             row = build.read(r.ROW, self._name(slot), build.term(key))
-        if _is_encrypted(slot):
+        if slot_annotations(self._program, slot[1]).encrypted:
             row = build.add(r.UNKNOWN, f"a row of the encrypted slot '{slot[1].name}'")
-        elif not is_in_database(self._program, slot):
+        elif not is_shared_slot(self._program, *slot):
             result = row = build.add(r.UNKNOWN, f"a row of the local slot '{slot[1].name}'")
         if hides != build.false and (self._name(slot), build.term(key)) not in self._listed:
             build.under((hides,), partial(self._test, slot, key, row, fixed or {}))
@@ -135,7 +135,7 @@ class SlotReads:
         if not isinstance(query, PendingQuery):
             return query
         build, (slot, part, _) = self._build, query.source
-        if _is_encrypted(slot) and query.steps:
+        if slot_annotations(self._program, slot[1]).encrypted and query.steps:
             raise Unplannable(f"it queries the encrypted slot '{slot[1].name}'")
         hides, (skipped, needed) = self._hides_rows(slot), self._window(query)
         steps = None if is_scan else query.steps
@@ -201,10 +201,6 @@ class SlotReads:
         return zero, build.unit
 
 
-def is_in_database(program: Program, slot: FoundSlot) -> bool:
-    return is_shared_slot(program, slot[0], [prop.name for prop in slot[1].properties])
-
-
 def _is_narrowed(query: PendingQuery) -> bool:
     """Return whether a query would read far fewer rows without a statement."""
     stages = [stage for stage, _ in query.stages]
@@ -222,7 +218,3 @@ def _is_slice(steps: Steps) -> bool:
 def _before_maps(steps: Steps) -> Steps:
     start, middle, end = q.late_selection(steps)
     return steps[:start] + steps[middle:end] + steps[start:middle] + steps[end:]
-
-
-def _is_encrypted(slot: FoundSlot) -> bool:
-    return any(prop.name == "encrypted" for prop in slot[1].properties)

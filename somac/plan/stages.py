@@ -19,6 +19,7 @@ from somart.core.values.field_names import declared_field
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
+from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.batched_reads import may_stop
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
@@ -360,7 +361,7 @@ class StageBuilder:
         """Only an edition validates the keys in rows, and lists all keys that a lookup finds."""
         has, reads = self._code.program.has, self._code.effects_in(scope.body, scope.node)
         # The bound of a query on a slot with a capacity leaves no room for a second attempt.
-        is_small = any(prop.name == "capacity" for prop in self._columns.source.slot[1].properties)
+        is_small = slot_annotations(self._code.program, self._columns.source.slot[1]).has_capacity
         return (
             Effect.READ_SLOT in reads and has.checked_writes and has.ordinary_keys and not is_small
         )

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ..check.storage.slot_properties import BUILT_IN, PropertyInfo
 from ..check.types.sum_types import states
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -16,6 +15,7 @@ from ..frontend.linking.migration_files import without_migration_files
 from ..frontend.program import Program, handlers_of, sections, stated_rules
 from ..frontend.syntax.printer import calendar_text, type_text
 from ..resolve.annotations.scale_settings import scale_json
+from ..resolve.annotations.slot_properties import BUILT_IN, PropertyInfo
 from ..resolve.code.jobs import internal_handlers
 from ..workflows.sequential import without_generated_code
 

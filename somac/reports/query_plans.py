@@ -10,7 +10,7 @@ from somart.core.model.query import IN
 from somart.core.model.query_joins import PARTNER_STEPS
 from somart.core.model.query_plan import Fold, Index, Plan, Route, intersected_column
 
-from ..check.storage.query_costs import cost_verdicts, costs_of
+from ..check.storage.query_costs import cost_verdicts
 from ..check.storage.shard_routing import routings
 from ..frontend import nodes as n
 from ..frontend.base.lazy_dataclass import Frozen
@@ -23,6 +23,7 @@ from ..plan.descriptions import Extent, column_text, extent_of, selection_text
 from ..plan.pipelines import Pipeline, Run
 from ..plan.program_plans import Case, plans_of
 from ..resolve.access.tenants import tenant_code
+from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.annotations.unique_fields import unique_fields
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
@@ -118,8 +119,7 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
         yield f"using the index of {_index_text(index)}{direction}"
     if is_spread(case.source.slot):
         yield _MERGED
-    properties = costs_of(program).properties(case.source.slot[1])
-    if plan.indexes and "encrypted" in properties and "ephemeral" not in properties:
+    if plan.indexes and slot_annotations(program, case.source.slot[1]).is_encrypted_on_disk:
         yield _ENCRYPTED
 
 

@@ -11,7 +11,6 @@ from somart.core.model.query import PREFIX, Criteria, is_state, undirected
 from somart.core.model.query_plan import Access, Plan, intersected_column
 from somart.core.model.range_locks import locked_columns
 
-from ..check.storage.query_costs import costs_of
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Effect
@@ -70,7 +69,7 @@ def slot_locks(program: Program) -> Iterator[SlotLock]:
             for cause in causes[id(callee.root)]:
                 by_slot.setdefault(id(cause.slot[1]), cause)
         for (cell, slot), reason, location in by_slot.values():
-            if is_shared_slot(program, cell, costs_of(program).properties(slot)):
+            if is_shared_slot(program, cell, slot):
                 yield SlotLock(span, f"{body.cell.name}.{body.name}", slot.name, reason, location)
 
 

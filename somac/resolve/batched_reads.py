@@ -19,6 +19,7 @@ from ..frontend.catalogue.builtins import HIGHER_ORDER, Effect
 from ..frontend.program import Program, per_program, sections
 from .access.policies import policies_at
 from .annotations.scale_settings import is_shared, is_shared_slot
+from .annotations.slot_annotations import slot_annotations
 from .annotations.unique_fields import unique_fields
 from .code.bodies import Body
 from .code.call_syntax import calls
@@ -86,7 +87,12 @@ class BatchedReads:
 
     def is_batched(self, body: Body, node: n.Lambda) -> bool:
         """Return whether a lambda may run for several items at once, and for unneeded ones."""
-        return self._may_run_early(body, node, _only_reads)
+        return self._may_run_early(body, node, self._only_reads)
+
+    def _only_reads(self, operation: Operation) -> bool:
+        if operation.slot and slot_annotations(self.program, operation.slot[1]).evicts:
+            return False  # a read changes the eviction order
+        return operation.effects in _BATCHABLE
 
     def is_rehearsed(self, body: Body, part: n.For | n.Lambda) -> bool:
         """Return whether later items may be rehearsed, and would read rows that no key names."""
@@ -109,7 +115,9 @@ class BatchedReads:
         if operation.name not in ("set", "append"):
             return not (is_named and operation.args)  # a cascade has no key
         slot = operation.slot
-        return _reads_before_writing(slot) or bool(unique_fields(self.program, slot[1]))
+        return _reads_before_writing(self.program, slot) or bool(
+            unique_fields(self.program, slot[1])
+        )
 
     def _may_run_early(self, body: Body, root: n.Node, is_harmless: OperationTest) -> bool:
         """Return whether code ends, and has only operations that pass a test."""
@@ -171,12 +179,6 @@ def _calls_stored_lambda(operation: Operation) -> bool:
     if operation.effects is not Effect.INDIRECT_CALL:
         return False
     return not (operation.name == "map" and isinstance(operation.args[0], n.Str))  # builds a Map
-
-
-def _only_reads(operation: Operation) -> bool:
-    if operation.slot and any(prop.name == "evict" for prop in operation.slot[1].properties):
-        return False  # a read changes the eviction order
-    return operation.effects in _BATCHABLE
 
 
 def _leaves_no_trace(operation: Operation) -> bool:
@@ -252,10 +254,9 @@ class _Slicer:
         if found is None or not found.args or not self._is_known(found.args[0]):
             return None
         if found.slot is not None:
-            names = [one.name for one in found.slot[1].properties]
-            reads = is_shared_slot(program, found.slot[0], names) and (
+            reads = is_shared_slot(program, *found.slot) and (
                 found.name in ("get", "has", "delete")
-                or (found.name == "set" and _reads_before_writing(found.slot))
+                or (found.name == "set" and _reads_before_writing(program, found.slot))
             )
         else:
             owner = self._reads.resolution.machine_cell(self._body.cell)
@@ -327,9 +328,10 @@ class _Slicer:
         return kept[::-1]
 
 
-def _reads_before_writing(found: FoundSlot) -> bool:
+def _reads_before_writing(program: Program, found: FoundSlot) -> bool:
     """Return whether `set` needs the old row, to enforce a property or an invariant."""
     cell, slot = found
-    if any(one.args or one.name in ("immutable", "versioned") for one in slot.properties):
+    has_arguments = any(prop.args for prop in slot.properties)
+    if has_arguments or slot_annotations(program, slot).write_reads_old_row:
         return True
     return any(memory.invariants and slot in memory.slots for memory in sections(cell, n.Memory))

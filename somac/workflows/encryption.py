@@ -11,11 +11,12 @@ from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program, per_program, sections, slots_of
 from ..resolve.access.protected_flow import job_bodies
 from ..resolve.annotations.scale_settings import consistency_of, is_shared
+from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.effects import effects_of
 from ..resolve.code.jobs import is_unique, job_calls, job_targets
-from ..resolve.data_flow.secret_flow import has_property, secret_flow
+from ..resolve.data_flow.secret_flow import secret_flow
 from ..typecheck.rules.suspensions import Suspension
 
 
@@ -96,7 +97,7 @@ def job_protection(program: Program, cell: n.Cell) -> str:
 def encrypted_parts(cell: n.Cell) -> list[n.Slot | n.Workflow]:
     """Return the slots and workflows that make a cell encrypt its jobs."""
     parts: list[n.Slot | n.Workflow] = [*slots_of(cell).values(), *sections(cell, n.Workflow)]
-    return [part for part in parts if has_property(part, "encrypted")]
+    return [part for part in parts if written_annotations(part).encrypted]
 
 
 def can_encrypt(program: Program, cell: n.Cell) -> bool:
@@ -107,7 +108,7 @@ def can_encrypt(program: Program, cell: n.Cell) -> bool:
     """
     return bool(encrypted_parts(cell)) or any(
         isinstance(part, n.Workflow)
-        or (has_property(part, "persistent") and not has_property(part, "local"))
+        or (written_annotations(part).persistent and not written_annotations(part).local)
         for other in program.live
         if is_shared(program, other) and consistency_of(cell) in (None, consistency_of(other))
         for part in encrypted_parts(other)

@@ -19,6 +19,7 @@ from somart.core.model import workflow_spec as w
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import LoweredWorkflow
+from ..resolve.annotations.slot_annotations import written_annotations
 from . import syntax as s
 from .control_flow import steps_in
 from .encryption import can_encrypt
@@ -37,7 +38,8 @@ class WorkflowLowering:
         self, layout: Layout, may_precede_row: bool, is_cancellable: bool, secret: str
     ) -> None:
         self._layout, self._id, self._secret = layout, layout.id, secret
-        is_exposed = bool(secret) and "encrypted" not in layout.properties
+        self._is_encrypted = written_annotations(layout.flow).encrypted
+        is_exposed = bool(secret) and not self._is_encrypted
         self._encrypts = is_exposed and can_encrypt(layout.resolution.program, layout.cell)
         self._code = Transactions(layout, is_cancellable)
         self._steps = [StepJobs(layout, self._code, step) for step in layout.steps.values()]
@@ -107,7 +109,7 @@ class WorkflowLowering:
         if any(step.node.kind == w.ALL for step in layout.steps.values()):
             types |= {"pending": (key, s.INT), "parts": (n.TypeRef(n.TUPLE, (key, s.INT)), s.ANY)}
         words = ["persistent"]
-        if self._encrypts or "encrypted" in layout.properties:
+        if self._encrypts or self._is_encrypted:
             words.append("encrypted")
         if layout.as_system:
             words.append("public")

@@ -15,20 +15,21 @@ from ..frontend.catalogue.builtins import Effect
 from ..frontend.catalogue.slot_operations import canonical_name
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
+from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
 from ..resolve.code.jobs import job_calls
 from .control_flow import up_to_boundaries
 
-_SILENT_DELETIONS = ("ttl", "evict", "cascade")
-
 
 def may_lose_rows(program: Program, cell: n.Cell, name: str) -> bool:
     """Return whether the program can delete a row of a slot of the cell."""
     slot = slots_of(cell).get(name)
-    nodes = walk(slot) if slot else ()
-    words = (getattr(node, "name", getattr(node, "value", "")) for node in nodes)
-    return any(word in _SILENT_DELETIONS for word in words) or any(
+    if slot and slot_annotations(program, slot).removing_rows:
+        return True
+    if slot and any(getattr(node, "value", "") == "cascade" for node in walk(slot)):
+        return True
+    return any(
         node.target == n.Name(name) and canonical_name(node.name) == "delete"
         for other in program.cells
         for node in walk(other)

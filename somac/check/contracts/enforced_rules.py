@@ -10,12 +10,11 @@ from collections.abc import Iterator, Sequence
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import Program, slots_of
-from ...resolve.annotations.scale_settings import consistency_of, is_replicated
+from ...frontend.program import Program
+from ...resolve.annotations.scale_settings import consistency_of, is_replicated, scale_of
+from ...resolve.annotations.slot_annotations import has_persistent_slot, slot_annotations
 from ...resolve.data_flow.rule_reads import Read, enforced_rules, rule_reads
 from ..context import CheckContext, error
-from ..storage.custom_backends import DeclaredBackends
-from ..storage.slot_properties import implied_properties, property_table
 
 _KIND = "unenforceable_rule"
 _REMOVE = "or remove `[enforced]`"
@@ -65,8 +64,10 @@ def _unguarded_changes(program: Program, reads: Sequence[Read]) -> Iterator[tupl
     """Yield (read, reason, fix) for data that can change without a transaction that sees it all."""
     for read in reads:
         name, level = read.member.name, consistency_of(read.cell)
-        for prop in sorted({"ttl", "evict"} & _properties(program, read.member)):
-            yield read, f"`{prop}` removes rows of '{name}' by itself", "delete them in a handler"
+        if isinstance(read.member, n.Slot):
+            for prop in slot_annotations(program, read.member).removing_rows:
+                reason = f"`{prop}` removes rows of '{name}' by itself"
+                yield read, reason, "delete them in a handler"
         if _is_shared(program, read) and level != "strong":
             reason = f"with `consistency: {level}`, nodes accept writes to '{name}' independently"
             yield read, reason, "declare `consistency: strong`"
@@ -77,21 +78,14 @@ def _unguarded_changes(program: Program, reads: Sequence[Read]) -> Iterator[tupl
             yield read, reason, f"make both {kind}"
 
 
-def _properties(program: Program, member: n.Slot | n.Machine) -> set[str]:
-    if isinstance(member, n.Machine):
-        return set()
-    implied = implied_properties(member, property_table(program))
-    return {*(prop.name for prop in member.properties), *implied}
-
-
 def _is_shared(program: Program, read: Read) -> bool:
-    return is_replicated(read.cell, _properties(program, read.member))
+    if isinstance(read.member, n.Machine):
+        return scale_of(read.cell) is not None
+    return is_replicated(program, read.cell, read.member)
 
 
 def _is_persistent(program: Program, read: Read) -> bool:
     """Return whether data survives a restart. States do if any slot of the program does."""
-    slots = (slot for cell in program.all_cells for slot in slots_of(cell).values())
-    deciding = slots if isinstance(read.member, n.Machine) else [read.member]
-    names = [_properties(program, slot) for slot in deciding]
-    backends = DeclaredBackends(program)
-    return any("persistent" in one or backends.is_persistent(tuple(one)) for one in names)
+    if isinstance(read.member, n.Machine):
+        return has_persistent_slot(program)
+    return slot_annotations(program, read.member).persistent

@@ -16,6 +16,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LIVE_KINDS, sections
 from ...resolve.annotations.scale_settings import program_entries, scale_entries
+from ...resolve.annotations.slot_annotations import int_argument, written_annotations
 from ...resolve.code.bodies import handler_bodies
 from ...resolve.code.name_resolution import Resolution
 from ..context import CheckContext, error, proven, warning
@@ -141,7 +142,8 @@ def peak_of(cell: n.Cell, resolution: Resolution) -> PeakMemory:
     for memory in sections(cell, n.Memory):
         peak.slots += sum(_slot_bytes(slot) for slot in memory.slots)
     for machine in sections(cell, n.Machine):
-        peak.state += _amount(machine.properties, "max_instances", INSTANCES) * INSTANCE_BYTES
+        instances = int_argument(machine.properties, "max_instances")
+        peak.state += _first_given(instances, INSTANCES) * INSTANCE_BYTES
     for body in handler_bodies(cell):
         meter = AllocationMeter(resolution, body)
         peak.handler = max(peak.handler, meter.cost(body.root) + HANDLER_BYTES)
@@ -158,17 +160,14 @@ def handler_peaks(cell: n.Cell, resolution: Resolution) -> dict[str, int]:
 
 
 def _slot_bytes(slot: n.Slot) -> int:
-    element = _amount(slot.properties, "max_element_bytes", VALUE_BYTES)
-    value = _amount(slot.properties, "max_value_bytes", element)
-    key = _amount(slot.properties, "max_key_bytes", KEY_BYTES)
-    return _amount(slot.properties, "capacity", ENTRIES) * (key + value + ENTRY_OVERHEAD)
+    limits = written_annotations(slot)
+    value = _first_given(limits.max_value_bytes, limits.max_element_bytes, VALUE_BYTES)
+    key = _first_given(limits.max_key_bytes, KEY_BYTES)
+    return _first_given(limits.capacity, ENTRIES) * (key + value + ENTRY_OVERHEAD)
 
 
-def _amount(properties: tuple[n.Property, ...], name: str, default: int) -> int:
-    for prop in properties:
-        if prop.name == name and prop.args and isinstance(prop.args[0], n.Int):
-            return prop.args[0].value
-    return default
+def _first_given(*amounts: int | None) -> int:
+    return next(amount for amount in amounts if amount is not None)
 
 
 def _estimate(owner: str, entry: n.ScaleEntry, peak: PeakMemory, budget: int) -> Diagnostic:

@@ -44,9 +44,6 @@ def policy_errors(program: Program) -> Iterator[Diagnostic]:
 
 
 def _condition(program: Program, policy: RowPolicy) -> Problems:
-    def is_shared(cell: n.Cell, slot: n.Slot) -> bool:
-        return is_shared_slot(program, cell, [prop.name for prop in slot.properties])
-
     effects, head = effects_of(program), f'invalid policy "{policy.node.name}"'
     written = policy.body
     if policy.node.of_tenant and (tenant := tenant_of(program)):
@@ -55,7 +52,11 @@ def _condition(program: Program, policy: RowPolicy) -> Problems:
         if one.effects & ~Effect.REPEATABLE:
             name = f"{one.slot[1].name}.{one.name}" if one.slot else one.name
             yield f"{head}: it uses `{name}`, but may only read", one.node, "do that in a handler"
-        elif one.slot and is_shared(*one.slot) and not is_shared(policy.body.cell, policy.slot):
+        elif (
+            one.slot
+            and is_shared_slot(program, *one.slot)
+            and not is_shared_slot(program, policy.body.cell, policy.slot)
+        ):
             problem = (
                 f"'{one.slot[1].name}' is shared between nodes, but '{policy.slot.name}' is not"
             )

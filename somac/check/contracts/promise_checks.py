@@ -10,13 +10,14 @@ from ...frontend.base.spelling import misspelt
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import handlers_of, sections, slots_of
 from ...resolve.annotations.access_control import access_of
+from ...resolve.annotations.slot_annotations import written_annotations
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import signatures
 
 
 def _every_slot(name: str) -> Callable[[n.Cell], bool]:
     def holds(cell: n.Cell) -> bool:
-        return all(name in {p.name for p in s.properties} for s in slots_of(cell).values())
+        return all(name in written_annotations(slot).names for slot in slots_of(cell).values())
 
     return holds
 

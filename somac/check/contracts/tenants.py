@@ -21,6 +21,7 @@ from ...frontend.text_edits import Edit
 from ...resolve.access.audiences import is_public_slot
 from ...resolve.access.policies import is_protected, policies_of
 from ...resolve.access.tenants import Tenant, tenant_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import job_calls
 from ...resolve.data_flow.fresh_keys import inserting_handlers
@@ -117,8 +118,7 @@ def _lasting_slots(program: Program, tenant: Tenant) -> Iterator[tuple[n.Slot, s
     """Yield the tenant's slots whose rows do not expire, each with the path of its tenant field."""
     for cell in program.all_cells:
         for slot in slots_of(cell).values():
-            expires = any(prop.name == "ttl" for prop in slot.properties)
-            if (path := tenant.field_of(slot)) and not expires:
+            if (path := tenant.field_of(slot)) and not slot_annotations(program, slot).expires:
                 yield slot, path
 
 

@@ -20,8 +20,9 @@ from ...frontend.catalogue.annotations import (
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.editions import under_edition
-from ...frontend.program import Program, handlers_of, slots_of
+from ...frontend.program import Program, handlers_of
 from ...frontend.syntax.printer import params_text
+from ...resolve.annotations.slot_annotations import has_persistent_slot
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import options
 from ...resolve.code.each_loops import in_steps
@@ -40,7 +41,6 @@ from ...resolve.code.name_resolution import resolve
 from ...resolve.web.progress_streams import stream_calls
 from ..context import CheckContext, advice, error, error_or_warning, warning
 from ..names.name_errors import arity_message
-from ..storage.slot_properties import implied_properties
 
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
@@ -71,7 +71,7 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
     for call in {id(call.callee.root): call for call in stored if call.callee}.values():
         yield from _missing_callback(call)
     yield from _direct_outside_calls(context)
-    if stored and not _has_persistent_slot(context):
+    if stored and not has_persistent_slot(context.program):
         yield advice(
             "A332",
             "jobs are lost at a restart: no slot of the program is [persistent]",
@@ -122,14 +122,6 @@ def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
                     step.node,
                     f"write `later {name}(…)`",
                 )
-
-
-def _has_persistent_slot(context: CheckContext) -> bool:
-    """Return whether any slot is persistent, in which case jobs are stored on disk too."""
-    slots = [slot for cell in context.program.all_cells for slot in slots_of(cell).values()]
-    written = {prop.name for slot in slots for prop in slot.properties}
-    implied = {name for slot in slots for name in implied_properties(slot, context.properties)}
-    return "persistent" in written | implied
 
 
 # --- individual `later` and `cancel` statements ---------------------------------------------------

@@ -14,7 +14,6 @@ from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import internal_handlers, is_outside, job_calls
 from ...resolve.code.python_modules import ATTEMPT_PARAMETER, takes_attempt
 from ..context import CheckContext, advice
-from ..storage.slot_properties import implied_properties
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
@@ -90,11 +89,8 @@ def _uses_strong_memory(body: Body, context: CheckContext) -> bool:
     for one in context.effects.own(body):
         if one.effects & Effect.STATE and _is_strong(context.resolution.machine_cell(body.cell)):
             return True
-        if one.slot is not None and _is_strong(one.slot[0]):
-            cell, slot = one.slot
-            written = (prop.name for prop in slot.properties)
-            if is_replicated(cell, (*written, *implied_properties(slot, context.properties))):
-                return True
+        if one.slot and _is_strong(one.slot[0]) and is_replicated(context.program, *one.slot):
+            return True
     return _is_strong(body.cell)
 
 

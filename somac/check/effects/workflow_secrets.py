@@ -10,8 +10,9 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program
 from ...frontend.text_edits import Edit
 from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.code.callgraph import call_graph
-from ...resolve.data_flow.secret_flow import has_property, secret_flow
+from ...resolve.data_flow.secret_flow import secret_flow
 from ...workflows.encryption import can_encrypt, secret_stores
 from ..context import CheckContext, advice
 
@@ -23,7 +24,9 @@ def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     strong = {cell.name for cell in program.live if consistency_of(cell) == "strong"}
     for flow in program.workflows:
-        if flow.spec.secret and not (flow.spec.encrypts or has_property(flow.node, "encrypted")):
+        if flow.spec.secret and not (
+            flow.spec.encrypts or written_annotations(flow.node).encrypted
+        ):
             yield _plain_runs(flow, bool(context.manifest.cluster.etcd) and flow.cell in strong)
     if program.sequential:
         covered = {flow.cell for flow in program.workflows if flow.spec.secret}

@@ -33,9 +33,10 @@ from ...resolve.annotations.access_control import (
     names_of,
 )
 from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
+from ...resolve.annotations.slot_properties import PropertyTable
 from ..context import CheckContext, advice, error
 from ..contracts.identity_handlers import identity_errors
-from ..storage.slot_properties import PropertyTable, misspelt_property, wrong_value
+from ..storage.slot_properties import misspelt_property, wrong_value
 from .duplicate_declarations import signatures
 
 OF_HANDLERS = annotations_of(Target.HANDLER).keys() - {RATE_LIMIT, COMMIT_ON_ERROR}

@@ -10,11 +10,10 @@ from ...frontend.program import (
     Program,
     handlers_of,
     sections,
-    slots_of,
 )
 from ...resolve.annotations.scale_settings import consistency_of, scale_of
+from ...resolve.annotations.slot_annotations import has_persistent_slot
 from ..context import CheckContext, advice
-from ..storage.slot_properties import implied_properties, property_table
 
 SERVED = (n.Face, n.Every, n.After, n.Scale)
 """Sections that only a served program uses."""
@@ -26,12 +25,8 @@ def volatile_machines(program: Program) -> tuple[tuple[n.Cell, n.Machine], ...]:
     All states are stored on disk if any slot of the program is persistent. Strong cells with
     several replicas always store theirs.
     """
-    table = property_table(program)
-    for cell in program.all_cells:
-        for slot in slots_of(cell).values():
-            written = [prop.name for prop in slot.properties]
-            if "persistent" in (*written, *implied_properties(slot, table)):
-                return ()
+    if has_persistent_slot(program):
+        return ()
     several = any(_replicas(cell) > 1 for cell in program.all_cells)
     return tuple(
         (cell, machine)

@@ -19,7 +19,6 @@ from ...resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ...resolve.code.bodies import Body
 from ...resolve.code.effects import Operation, effects_of
 from .shard_keys import VARYING, BodyTerms, Term, substituted
-from .slot_properties import implied_properties, property_table
 
 _FILES = Effect.READ_FILE | Effect.WRITE_FILE
 _EXTERNAL = Effect.IRREVOCABLE | Effect.NETWORK | Effect.PYTHON | Effect.ENVIRONMENT | _FILES
@@ -60,7 +59,6 @@ class _Analysis:
 
     def __init__(self, program: Program) -> None:
         self._program = program
-        self._properties = property_table(program)
         self._effects = effects = effects_of(program)
         has_links = effects.in_bodies(effects.graph.bodies, Effect.SUBSCRIBE)
         self._local = _UNMOVABLE | (Effect.EMIT if has_links else Effect.NONE)
@@ -81,9 +79,7 @@ class _Analysis:
 
     def _is_local(self, one: Operation) -> bool:
         if one.slot is not None:
-            cell, slot = one.slot
-            names = *(p.name for p in slot.properties), *implied_properties(slot, self._properties)
-            return not is_shared_slot(self._program, cell, names)
+            return not is_shared_slot(self._program, *one.slot)
         cell = one.body.cell
         if one.effects & Effect.STATE:
             cell = self._effects.resolution.machine_cell(cell) or cell

@@ -16,6 +16,7 @@ from ...frontend.declarations.settings import setting_read
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections, slots_of
 from ...resolve.annotations.scale_settings import consistency_of, is_shared
+from ...resolve.annotations.slot_annotations import slot_annotations, written_annotations
 from ...resolve.stored.backfills import (
     MigrationId,
     UsedSlot,
@@ -27,7 +28,6 @@ from ...resolve.stored.runtime_types import runtime_type
 from ...resolve.stored.stored_forms import stored_types
 from ...resolve.stored.stored_names import stored_names
 from ..context import CheckContext, error
-from .slot_properties import implied_properties
 from .snapshots import key_misreadings, misreadings
 
 _ALLOWED = Effect.BACKFILL | Effect.NEXT_ID | Effect.CLOCK | Effect.RANDOM
@@ -99,11 +99,11 @@ def _slot_problem(
             f"cell '{slot.cell.name}' is replicated in another way",
             "give both cells one `scale`",
         )
-    declared: n.Drop | n.Slot = drops[0] if drops else slots_of(slot.cell)[slot.name]
-    properties = [prop.name for prop in declared.properties]
-    if isinstance(declared, n.Slot):
-        properties += implied_properties(declared, context.properties)
-    if "encrypted" in properties:  # an error may quote a row, and is stored in the backfill's cell
+    if drops:
+        annotations = written_annotations(drops[0])
+    else:
+        annotations = slot_annotations(context.program, slots_of(slot.cell)[slot.name])
+    if annotations.encrypted:  # an error may quote a row, and is stored in the backfill's cell
         return "it is encrypted and in another cell", f"write the backfill for {slot.cell.name}"
     return None
 

@@ -20,12 +20,12 @@ from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slot
 from ...frontend.syntax.printer import type_text
 from ...manifest import Manifest
 from ...resolve.annotations.job_conversions import is_converted_on_read
-from ...resolve.annotations.scale_settings import consistency_of, is_replicated, scale_of
+from ...resolve.annotations.scale_settings import consistency_of, scale_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body, handler_body
 from ...resolve.stored.copied_fields import irreversible_slots
 from ...resolve.stored.stored_names import MACHINE, stored_names
 from ..context import CheckContext, advice, error
-from .slot_properties import implied_properties
 
 _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 
@@ -302,14 +302,14 @@ def _slot_problem(cell: n.Cell, name: str, has_key: bool, context: CheckContext)
     slot = slots_of(cell).get(name)
     if slot is None:
         return f"cell '{cell.name}' has no such slot"
-    names = (*(p.name for p in slot.properties), *implied_properties(slot, context.properties))
+    annotations = slot_annotations(context.program, slot)
     if slot.type.name not in ("Map", "List"):
         return "it is neither a Map nor a List"
     if slot.type.name == "List" and has_key:
         return "the records of a List have no keys"
-    if "persistent" not in names:
+    if not annotations.persistent:
         return "it is not persistent"
-    return "it is local" if scale_of(cell) is not None and not is_replicated(cell, names) else None
+    return "it is local" if scale_of(cell) is not None and annotations.is_per_process else None
 
 
 def _impure(step: n.Conversion, body: Body, context: CheckContext) -> Iterator[Diagnostic]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import cache
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -26,7 +25,6 @@ from ...resolve.code.callgraph import call_graph
 from ...resolve.code.jobs import internal_handlers
 from ...typecheck.rules.orders import KEYED
 from ..context import CheckContext, advice, error, warning
-from .slot_properties import implied_properties, property_table
 
 _ANNOTATION = re.compile(
     rf'"[^"]*"|//.*|(\s*\[\s*{BOUNDED}\s*\]|,\s*{BOUNDED}(?=\s*[],])|(?<=\[)\s*{BOUNDED}\s*,\s*)'
@@ -36,21 +34,12 @@ _ANNOTATION = re.compile(
 @per_program
 def costs_of(program: Program) -> ProgramCosts:
     """Return the program's costs, for every combination of optional conditions."""
-    table = property_table(program)
-
-    @cache
-    def properties(slot: n.Slot) -> tuple[str, ...]:
-        return *(
-            declared_property.name for declared_property in slot.properties
-        ), *implied_properties(slot, table)
-
-    return ProgramCosts(plans_of(program), properties)
+    return ProgramCosts(plans_of(program))
 
 
 @per_program
 def _warning_costs(program: Program) -> ProgramCosts:
-    costs = costs_of(program)
-    return ProgramCosts(costs.plans, costs.properties, warnings_only=True)
+    return ProgramCosts(plans_of(program), warnings_only=True)
 
 
 def cost_of_call(program: Program, body: Body) -> Cost:
@@ -137,7 +126,7 @@ def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
     causes = costs.of(body).causes
     if not causes:
         return
-    lenient = ProgramCosts(costs.plans, costs.properties, is_lenient=True).of(body)
+    lenient = ProgramCosts(costs.plans, is_lenient=True).of(body)
     cause = max(causes, key=lambda x: (not x.compiles, x.growth))
     problem, fix = f"it {cause.text}", f"{_remedy(cause)}, or remove `{BOUNDED}`"
     if not cause.growth:

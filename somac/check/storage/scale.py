@@ -10,7 +10,6 @@ from ...frontend.declarations.program_scale import inherits_scale
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections, slots_of
 from ...resolve.annotations.scale_settings import (
-    REFERENCE,
     SINGLE_SHARD,
     consistency_of,
     program_entries,
@@ -18,8 +17,9 @@ from ...resolve.annotations.scale_settings import (
     scale_entries,
     shards_of,
 )
+from ...resolve.annotations.slot_annotations import written_annotations
+from ...resolve.annotations.slot_properties import ADDED, REFERENCE
 from ..context import CheckContext, advice, error, error_or_warning, warning
-from .slot_properties import ADDED
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
@@ -98,9 +98,9 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             + (f": `shard: {near}`" if near else ""),
         )
         return
-    written = {p.name for p in slot.properties}
+    written = written_annotations(slot)
     consistency = entries["consistency"].value if "consistency" in entries else "strong"
-    if "ephemeral" in written and consistency == "strong":
+    if written.ephemeral and consistency == "strong":
         yield error(
             "E161",
             "consistency_mismatch",
@@ -110,7 +110,7 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             f"make slot '{name}' of cell '{cell.name}' `persistent`, or choose"
             " `consistency: eventual`",
         )
-    if "local" in written:
+    if written.local:
         yield error(
             "E162",
             "other",
@@ -128,7 +128,7 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             replicas,
             f"raise `replicas` in cell '{cell.name}' to 2 or more, or remove `shard: {name}`",
         )
-    if "consistent" in written and consistency == "eventual":
+    if written.consistent and consistency == "eventual":
         yield warning(
             "W164",
             f"cell '{cell.name}' uses eventual consistency on shard '{name}'"

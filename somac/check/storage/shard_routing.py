@@ -21,12 +21,12 @@ from ...frontend.source import Span
 from ...resolve.access.policies import followed_slot, policies_at, policies_of
 from ...resolve.access.tenants import tenant_code
 from ...resolve.annotations.scale_settings import (
-    REFERENCE,
     is_shared,
     is_shared_slot,
     reference_conflict,
     shards_of,
 )
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.annotations.unique_fields import unique_fields
 from ...resolve.annotations.wire_options import holds_streamed_files
 from ...resolve.code.bodies import Body
@@ -46,7 +46,6 @@ from .shard_keys import (
     source_text,
     substituted,
 )
-from .slot_properties import implied_properties, property_table
 
 NONE, ONE, SEVERAL, ALL = "none", "one", "several", "all"
 
@@ -185,7 +184,6 @@ class _Analysis:
         self.program = program
         self.graph = call_graph(program)
         self.resolution = self.graph.resolution
-        self.properties = property_table(program)
         self.jobs = [job for job in job_calls(program) if not job.cancels]
         self.bodies = {id(body.root): body for body in self.graph.bodies}
         self.terms = {key: BodyTerms(self.resolution, body) for key, body in self.bodies.items()}
@@ -328,14 +326,12 @@ class _Analysis:
     def _storage(self, found: FoundSlot) -> str:
         """Return where a slot's rows are: "local", "first", "reference" or "sharded"."""
         cell, slot = found
-        written = [prop.name for prop in slot.properties]
-        if not is_shared_slot(
-            self.program, cell, (*written, *implied_properties(slot, self.properties))
-        ):
+        annotations = slot_annotations(self.program, slot)
+        if not is_shared_slot(self.program, cell, slot):
             return "local"
         if slot.name in shards_of(cell):
-            return "first" if "evict" in written else "sharded"
-        is_reference = REFERENCE in written and reference_conflict(cell, slot) is None
+            return "first" if annotations.evicts else "sharded"
+        is_reference = annotations.reference and reference_conflict(cell, slot) is None
         return "reference" if is_reference else "first"
 
     def _whole_slot(self, slot: FoundSlot, operation: str) -> Shards:
@@ -352,7 +348,6 @@ class _Analysis:
     ) -> Shards:
         slot, storage, operation = found[1], self._storage(found), OPERATIONS[node.name]
         args = node.args if isinstance(node, n.Method) else ()
-        written = {prop.name for prop in slot.properties}
         if storage == "local" or operation.name == "backend" or len(args) < operation.arguments:
             return
         if storage == "first":
@@ -374,7 +369,7 @@ class _Analysis:
         if storage == "sharded" and operation.writes:
             if operation.name == "set" and unique_fields(self.program, slot):
                 yield EVERY, "to check `unique`"
-            if operation.name != "delete" and "capacity" in written:
+            if operation.name != "delete" and slot_annotations(self.program, slot).has_capacity:
                 yield EVERY, "to check `capacity`"
 
     def _counted_by_invariant(self, body: Body, slot: FoundSlot, node: n.Node) -> Shards:

@@ -1,138 +1,31 @@
-"""Rules for combining slot properties: contradictions, implications and requirements."""
+"""The checks of slot properties: their names, their arguments and their combinations."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from somart.core.base.units import format_duration
 
 from ...frontend import nodes as n
-from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.spelling import misspelt, nearest
 from ...frontend.catalogue.annotations import Target, annotations_of
 from ...frontend.declarations.foreign_keys import ARROW, REFERENCES
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types, tuple_key
-from ...frontend.program import Program, per_program, sections
-from ...resolve.annotations.scale_settings import REFERENCE
-from ...resolve.annotations.unique_fields import INDEXED, UNIQUE
+from ...frontend.program import Program, sections
+from ...resolve.annotations.slot_properties import (
+    ADDED,
+    BUILT_IN,
+    INDEXED,
+    UNIQUE,
+    PropertyTable,
+    property_table,
+)
 
 EVICTION = ("lru", "lfu", "fifo", "random")
 TIMES = ("ttl", "retain", "expire_existing")
 COUNTS = ("capacity", "max_key_bytes", "max_value_bytes", "max_element_bytes", "max_instances")
-
-
-class PropertyInfo(Frozen):
-    """A slot property and those it contradicts, implies and requires. `group` is a mutex group."""
-
-    name: str
-    group: str | None = None
-    contradicts: tuple[str, ...] = ()
-    implies: tuple[str, ...] = ()
-    requires: tuple[str, ...] = ()
-    parameterised: bool = False
-
-
-DURABILITY, CONSISTENCY, MUTABILITY = "durability", "consistency", "mutability"
-
-BUILT_IN: tuple[PropertyInfo, ...] = (
-    PropertyInfo("persistent", DURABILITY, ("ephemeral",)),
-    PropertyInfo("ephemeral", DURABILITY, ("persistent", "retain")),
-    PropertyInfo("consistent", CONSISTENCY, ("eventual", "local")),
-    PropertyInfo("eventual", CONSISTENCY, ("consistent", "local")),
-    PropertyInfo("local", CONSISTENCY, ("consistent", "eventual")),
-    PropertyInfo("immutable", MUTABILITY, ("evict", "versioned"), ("consistent",)),
-    PropertyInfo("versioned", MUTABILITY, ("immutable",)),
-    PropertyInfo("ttl", parameterised=True),
-    PropertyInfo("retain", None, ("ephemeral",), ("persistent",), parameterised=True),
-    PropertyInfo("capacity", parameterised=True),
-    PropertyInfo("evict", None, ("immutable",), (), ("capacity",), parameterised=True),
-    PropertyInfo("replicated", None, (), ("persistent",), parameterised=True),
-    PropertyInfo("encrypted"),
-    PropertyInfo("sampled"),
-    PropertyInfo("max_key_bytes"),
-    PropertyInfo("max_value_bytes"),
-    PropertyInfo("max_element_bytes"),
-    PropertyInfo("max_instances"),
-)
-
-
-ADDED: tuple[PropertyInfo, ...] = (
-    PropertyInfo("public"),
-    PropertyInfo("private"),
-    PropertyInfo(INDEXED, parameterised=True),
-    PropertyInfo(UNIQUE, parameterised=True),
-    PropertyInfo(REFERENCES, parameterised=True),
-    PropertyInfo("expire_existing", parameterised=True),
-    PropertyInfo(REFERENCE),
-)
-"""Properties added after the first release, whose names existing programs may already use.
-
-A word that resembles one is not the error E105, and they are not listed as registered properties.
-"""
-
-
-@dataclass(frozen=True)
-class PropertyTable:
-    """All properties that a program may use, by name."""
-
-    by_name: dict[str, PropertyInfo] = field(default_factory=dict)
-
-    def excludes(self, a: str, b: str) -> bool:
-        """Return whether two properties conflict, explicitly or through a mutex group."""
-        if a == b:
-            return False
-        first, second = self.by_name.get(a), self.by_name.get(b)
-        if (first and b in first.contradicts) or (second and a in second.contradicts):
-            return True
-        return bool(first and second and first.group and first.group == second.group)
-
-
-@per_program
-def property_table(program: Program) -> PropertyTable:
-    """Return the built-in properties, extended or overridden by each `cell property`."""
-    table = {info.name: info for info in (*BUILT_IN, *ADDED)}
-    for cell in program.all_cells:
-        if cell.kind == "property":
-            table[cell.name] = _defined(cell)
-    return PropertyTable(table)
-
-
-def implied_properties(slot: n.Slot, table: PropertyTable) -> tuple[str, ...]:
-    """Return the properties that the declared ones imply, transitively, and are not declared.
-
-    An implied property that contradicts a declared one is omitted; `check` reports it as an error.
-    """
-    written = [prop.name for prop in slot.properties]
-    added: list[str] = []
-    queue = list(written)
-    while queue:
-        info = table.by_name.get(queue.pop(0))
-        if not info:
-            continue
-        for name in info.implies:
-            known = name in written or name in added
-            if not known and not any(table.excludes(name, other) for other in written):
-                added.append(name)
-                queue.append(name)
-    return tuple(added)
-
-
-def _defined(cell: n.Cell) -> PropertyInfo:
-    rules: dict[str, list[str]] = {}
-    for section in sections(cell, n.Rules):
-        for rule in section.rules:
-            if isinstance(rule, n.NameRule):
-                rules.setdefault(rule.kind, []).extend(rule.names)
-    groups = rules.get("mutex_group")
-    return PropertyInfo(
-        cell.name,
-        groups[-1] if groups else None,
-        tuple(rules.get("contradicts", ())),
-        tuple(rules.get("implies", ())),
-        tuple(rules.get("requires", ())),
-    )
 
 
 def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:

@@ -17,13 +17,13 @@ from ...resolve.annotations.scale_settings import (
     is_shared_slot,
     scale_of,
 )
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.python_modules import FILE_STREAMS
 from ...typecheck.uses.file_uses import CONTENT, EXTERNAL, file_uses
 from ..context import CheckContext, warning
-from .slot_properties import implied_properties
 
 _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
 _PRINTING = ("print", "to_string", "concat", "sort", "sha256", "md5")
@@ -89,13 +89,11 @@ def _copied_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 def _slot_obstacle(context: CheckContext, cell: n.Cell, slot: n.Slot) -> str:
     """Return why a slot cannot refer to chunks, or ""."""
-    properties = {prop.name for prop in slot.properties}
-    properties.update(implied_properties(slot, context.properties))
     if slot.type.name == "List":
         return "is a List, so"
-    if "versioned" in properties:
+    if slot_annotations(context.program, slot).versioned:
         return "is `versioned`, so"
-    return _placement_obstacle(cell, is_shared_slot(context.program, cell, properties))
+    return _placement_obstacle(cell, is_shared_slot(context.program, cell, slot))
 
 
 def _placement_obstacle(cell: n.Cell, is_in_database: bool) -> str:

@@ -18,7 +18,6 @@ from ...resolve.annotations.unique_fields import (
     unique_fields,
 )
 from ..context import CheckContext, warning
-from .slot_properties import implied_properties
 
 _SCALARS = frozenset(PRIMITIVES) - {"String"}
 
@@ -28,9 +27,8 @@ def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     for slot in slots_of(cell).values():
         if not unique_fields(context.program, slot):
             continue
-        names = (*(p.name for p in slot.properties), *implied_properties(slot, context.properties))
         for prop in filter(fields_of, slot.properties):
-            if not can_enforce_unique(cell, is_replicated(cell, names)):
+            if not can_enforce_unique(cell, is_replicated(context.program, cell, slot)):
                 yield warning(
                     "W108",
                     f"unique({', '.join(fields_of(prop))}) on '{slot.name}' cannot be enforced"

@@ -14,11 +14,11 @@ from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
 from ...frontend.text_edits import Edit
 from ...manifest import Manifest
 from ...resolve.annotations.scale_settings import consistency_of, opts_out, scale_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import all_bodies
 from ...resolve.code.effects import effects_of
 from ...workflows.sequential import without_generated_code
 from ..context import CheckContext, warning
-from .slot_properties import implied_properties, property_table
 
 _BY_EFFECT = {
     Effect.ENQUEUE: "job queue",
@@ -36,15 +36,12 @@ def unshared_parts(program: Program, cell: n.Cell) -> tuple[str, ...]:
         return ()
     if all(scale_of(other) is None for other in program.all_cells):
         return ()  # it cannot join a cluster
-    table = property_table(program)
     cells = without_generated_code(program).all_cells
     written = next(other for other in cells if (other.name, other.span) == (cell.name, cell.span))
-    properties = {
-        name: {*(prop.name for prop in slot.properties), *implied_properties(slot, table)}
-        for name, slot in slots_of(written).items()
-    }
     parts = [
-        f"slot '{name}'" for name, has in properties.items() if not has & {"local", "ephemeral"}
+        f"slot '{name}'"
+        for name, slot in slots_of(written).items()
+        if not slot_annotations(program, slot).is_per_process
     ]
     parts += [f"state machine '{machine.name}'" for machine in sections(cell, n.Machine)]
     parts += [

@@ -14,14 +14,13 @@ from typing import NamedTuple
 from ...frontend import nodes as n
 from ...frontend.program import Program, per_program
 from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.scopes import Var
 from ..naming.routines import Routine, Routines
 from .effect_analysis import EffectAnalysis
 
 _AMOUNTS = frozenset({"+", "-", "*"})
 _CONVERGING = frozenset({"eventual", "causal"})
-_OTHERWISE = frozenset({"ttl", "retain", "immutable", "evict"})
-"""Slot properties under which a write depends on more than the value, such as earlier reads."""
 NAMES = {"+": "add", "-": "subtract"}
 
 
@@ -180,10 +179,12 @@ class _IncrementFinder:
         if found is None or not _converges(found[0]) or not self.routines.shares(*found):
             return None
         slot = found[1]
-        names = {prop.name for prop in slot.properties} | set(self.routines.implied(slot))
         kinds = [argument.name for argument in slot.type.args]
-        if slot.type.name != "Map" or kinds != ["String", "Int"] or names & _OTHERWISE:
+        if slot.type.name != "Map" or kinds != ["String", "Int"]:
             return None
+        annotations = slot_annotations(self.routines.program, slot)
+        if annotations.is_timed or annotations.immutable or annotations.evicts:
+            return None  # a write depends on more than the value, such as earlier reads
         return slot
 
     def _lookup(self, node: n.Expr) -> _Lookup | None:

@@ -40,6 +40,7 @@ from ...resolve.annotations.routes import (
     tag_of,
 )
 from ...resolve.annotations.scale_settings import is_shared, scale_of, shards_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.annotations.unique_fields import can_enforce_unique, unique_fields
 from ...resolve.annotations.wire_options import parameter_sources
 from ...resolve.code.jobs import batched_jobs, is_outside, is_unique
@@ -355,8 +356,8 @@ class CellLowering:
         last = {slot.name: slot for slot in declared}  # the last declaration of a name counts
         for slot in declared:
             if last[slot.name] is slot:
-                implied = [(name,) for name in self._routines.implied(slot)]
                 program, shared = self._routines.program, self._routines.shares(self._cell, slot)
+                implied = [(name,) for name in slot_annotations(program, slot).implied]
                 enforced = scale_of(self._cell) is None or can_enforce_unique(self._cell, shared)
                 unique = unique_fields(program, slot) if enforced else ()
                 yield Slot(

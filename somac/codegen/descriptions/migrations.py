@@ -20,6 +20,7 @@ from ...frontend.syntax.printer import type_text
 from ...plan.program_plans import plans_of
 from ...resolve.annotations.job_conversions import is_converted_on_read
 from ...resolve.annotations.scale_settings import consistency_of
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.data_flow.state_exits import awaited_jobs
 from ...resolve.stored.backfills import backfills_of
 from ...resolve.stored.copied_fields import copied_fields, irreversible_slots, unwritable_slots
@@ -73,7 +74,8 @@ def migrations_of(
         return None
     if consistency_of(cell) not in (None, "strong"):
         return None
-    if not (declared or any(map(routines.is_persistent, slots_of(cell).values()))):
+    slots = slots_of(cell).values()
+    if not (declared or any(slot_annotations(routines.program, x).persistent for x in slots)):
         return None
     backfills = backfills_of(routines.program)
     return [

@@ -10,6 +10,7 @@ from ...frontend.ast_walk import walk
 from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.program import Program, bare_name
 from ...manifest import Manifest
+from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.annotations.unique_fields import unique_fields
 from ...resolve.data_flow.rule_reads import RULE_HANDLER, enforced_rules, rule_reads
 
@@ -34,16 +35,16 @@ def unreserved_slots(program: Program, fully_listed: frozenset[str]) -> frozense
     """Return the names of the other slots that list such a key, instead of hiding it."""
     nodes = _nodes(program)
     slots = (node for node in nodes if isinstance(node, n.Slot))
-    found = {slot.name for slot in slots if program.has.visible_keys or _has_capacity(slot)}
+    found = {
+        slot.name
+        for slot in slots
+        if program.has.visible_keys or written_annotations(slot).has_capacity
+    }
     return _unless_hiding(found - fully_listed, nodes)
 
 
 def _nodes(program: Program) -> list[n.Node]:
     return [node for cell in program.cells if cell.kind != "test" for node in walk(cell)]
-
-
-def _has_capacity(slot: n.Slot) -> bool:
-    return any(prop.name == "capacity" for prop in slot.properties)
 
 
 def _unless_hiding(found: set[str], nodes: Sequence[n.Node]) -> frozenset[str]:
@@ -77,7 +78,7 @@ def _scanned(nodes: Sequence[n.Node], slots: Sequence[n.Slot]) -> Iterator[str]:
     uses = Counter(bare_name(node.name) for node in nodes if isinstance(node, n.Name))
     uses.subtract(name for name, _ in _keyed_operations(nodes))
     for slot in slots:
-        if uses[slot.name] or uses["_slot_len"] or _has_capacity(slot):
+        if uses[slot.name] or uses["_slot_len"] or written_annotations(slot).has_capacity:
             yield slot.name
 
 

@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
 
-from ...check.storage.custom_backends import DeclaredBackends
-from ...check.storage.slot_properties import implied_properties, property_table
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import HIGHER_ORDER
 from ...frontend.expansion.builtin_types import has_tuple_keys
@@ -95,8 +93,6 @@ class Routines:
         self.graph = call_graph(program)
         self.natives: dict[Routine, object] = {}  # the cache of `infer_native_types`
         self.inner = internal_handlers(program)
-        self._properties = property_table(program)
-        self._backends = DeclaredBackends(program)
         self._by_root = {
             id(body.root): Routine(body, resolution.scopes(body), resolution.written(body.root))
             for body in self.graph.bodies
@@ -134,19 +130,6 @@ class Routines:
 
     # --- slots ---
 
-    def implied(self, slot: n.Slot) -> tuple[str, ...]:
-        """Return the slot properties implied by its declared ones or by a declared backend."""
-        implied = implied_properties(slot, self._properties)
-        names = (*(prop.name for prop in slot.properties), *implied)
-        free = not any(self._properties.excludes("persistent", name) for name in names)
-        if free and "persistent" not in names and self._backends.is_persistent(names):
-            return (*implied, "persistent")
-        return implied
-
-    def is_persistent(self, slot: n.Slot) -> bool:
-        """Return whether a slot's rows survive a restart."""
-        return "persistent" in (*(prop.name for prop in slot.properties), *self.implied(slot))
-
     @cached_property
     def has_tuple_keys(self) -> bool:
         """Whether the program has tuple keys, so that `<` must order Lists."""
@@ -167,9 +150,7 @@ class Routines:
         """Return whether a slot's rows may be on other nodes or in a database."""
         if id(slot) in backfills_of(self.program).snapshots:  # a batch fetches, and starts over
             return False
-        return is_shared_slot(
-            self.program, cell, (*(prop.name for prop in slot.properties), *self.implied(slot))
-        )
+        return is_shared_slot(self.program, cell, slot)
 
     def slot(self, routine: Routine, target: n.Node) -> FoundSlot | None:
         """Resolve the receiver of a field access or method call to a slot, or return None."""

@@ -43,6 +43,7 @@ from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.catalogue.builtins import Effect, builtins_with
 from ...frontend.program import Program
 from ...resolve import resolve
+from ...resolve.annotations.slot_annotations import written_annotations
 from .program_state import START_TIME, Action, ActionResult, Inspector, ModelWorld
 from .trace_step import JOB, NO_RESPONSE, TraceEvent
 from .work_log import TimerRun, Work
@@ -74,7 +75,7 @@ _STEP_EVENTS = {
     "enter": "begins",
 }
 _CLOCKS = builtins_with(Effect.CLOCK)
-_TIMED = {n.Call, n.Property, n.Option, n.Duration}
+_TIMED = {n.Call, n.Slot, n.Option, n.Duration}
 
 
 class _TimerBlock(Frozen):
@@ -546,7 +547,7 @@ def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
         match node:
             case n.Call(name, _) if name in _CLOCKS:
                 return True
-            case n.Property(name, _) if name in ("ttl", "retain"):
+            case n.Slot() if written_annotations(node).is_timed:
                 return True
             case n.Option(word, _) if word in ("in", "at"):
                 return True

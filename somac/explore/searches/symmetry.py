@@ -20,6 +20,7 @@ from somart.core.values import Variant
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...resolve import resolve
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ..model.input_values import IDS
 from ..model.program_state import ModelWorld, State
 
@@ -73,8 +74,10 @@ def interchangeable(program: Program, ids: Collection[str]) -> bool:
                     for side in (left, right)
                 ):
                     return False
-                case n.Property("evict" | "capacity", _):
-                    return False
+                case n.Slot():
+                    annotations = slot_annotations(program, node)
+                    if annotations.evicts or annotations.has_capacity:
+                        return False
     return True
 
 

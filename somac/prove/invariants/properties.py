@@ -115,7 +115,7 @@ def _of_rule(context: Context, body: Body, rule: n.DataRule) -> Property:
     table = prop.change = context.tables.of("slot", slot[1])
 
     def formula(code: Interpreter) -> Term:
-        if "ttl" in table.properties:
+        if table.annotations.expires:
             raise Unmodelled("the changes of rows that expire", rule)
         code.memory.see_change(change, KEY)
         return _rule(body, code)

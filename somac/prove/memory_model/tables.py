@@ -14,6 +14,11 @@ from ...frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ...frontend.program import Program, sections, slots_of
 from ...resolve.access.policies import followed_slot
 from ...resolve.annotations.scale_settings import consistency_of, is_shared
+from ...resolve.annotations.slot_annotations import (
+    NO_ANNOTATIONS,
+    SlotAnnotations,
+    slot_annotations,
+)
 from ...resolve.code.bodies import Body
 from ..limits import PATH_DEPTH
 from ..smt import terms as t
@@ -33,7 +38,7 @@ class Table:
     "jobs" has the arguments of a handler's unfinished jobs, "pending" counts them by their first
     argument, "ids" has the results of `next_id`, and "taken" counts a transition for `once`.
 
-    `consistency` is None unless the table is replicated. `properties` include the implied ones.
+    `consistency` is None unless the table is replicated. Only slots and logs have `annotations`.
     `components` are the sorts in a tuple key.
     """
 
@@ -42,7 +47,7 @@ class Table:
     cell: n.Cell
     persistent: bool
     consistency: str | None
-    properties: frozenset[str] = frozenset()
+    annotations: SlotAnnotations = NO_ANNOTATIONS
     states: tuple[str, ...] = ()
     components: tuple[Sort, ...] = ()
     has_int_keys: bool = False
@@ -53,7 +58,7 @@ class Table:
 
     @cached_property
     def digest(self) -> str:
-        return fields_digest(self, cell=self.cell.name, properties=sorted(self.properties))
+        return fields_digest(self, cell=self.cell.name, annotations=sorted(self.annotations.names))
 
 
 def states_of(machine: n.Machine) -> tuple[str, ...]:
@@ -79,9 +84,8 @@ class Tables:
         self.routines = Routines(program)
         self.is_clustered = any(consistency_of(cell) for cell in program.all_cells)
         cells = [cell for cell in program.all_cells if cell.kind != "test"]
-        self._persistent = any(
-            self.routines.is_persistent(slot) for cell in cells for slot in slots_of(cell).values()
-        )
+        slots = (slot for cell in cells for slot in slots_of(cell).values())
+        self._persistent = any(slot_annotations(program, slot).persistent for slot in slots)
         for cell in program.all_cells:
             self._add_cell(cell)
         for job in jobs:
@@ -143,9 +147,9 @@ class Tables:
     def _add_cell(self, cell: n.Cell) -> None:
         level, slots = consistency_of(cell), slots_of(cell).values()
         for slot in slots:
-            names = frozenset((*(p.name for p in slot.properties), *self.routines.implied(slot)))
+            annotations = slot_annotations(self.routines.program, slot)
             shared = level if self.routines.shares(cell, slot) else None
-            table = Table(slot.name, "slot", cell, "persistent" in names, shared, names)
+            table = Table(slot.name, "slot", cell, annotations.persistent, shared, annotations)
             sorts: list[Sort] = ["Int" if one == "Int" else "String" for one in tuple_key(slot)]
             keyed = replace(table, has_int_keys=has_int_keys(self.routines.program, slot.type))
             self._add(replace(keyed, components=(*sorts,) if slot.type.args[1:] else ()), slot)
@@ -155,7 +159,7 @@ class Tables:
             table = self._add(replace(table, states=states_of(machine)), machine)
             if rows := followed_slot(cell, machine):
                 self.followed[table] = self.of("slot", rows)
-        stored = any(map(self.routines.is_persistent, slots)) if slots else self._persistent
+        stored = any(self.of("slot", x).persistent for x in slots) if slots else self._persistent
         self._add(Table("next_id", "ids", cell, stored, level), cell)
 
     def _add_jobs(self, job: Body) -> None:

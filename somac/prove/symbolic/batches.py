@@ -60,7 +60,7 @@ class _Batch:
             self._skip_transactions()
             items = self._read_again(source, items)
             table = self._code.context.tables.of("slot", source.slot[1])
-            self._table = None if "ttl" in table.properties else table
+            self._table = None if table.annotations.expires else table
         item = v.item_of(items, head.position)
         with run.when(head.again):
             run.assume(items.member(head.position))

@@ -36,11 +36,6 @@ from .file_failures import may_need_content, may_reject_file
 from .interpreter import Interpreter
 from .run_operations import RunOperations
 
-_NEVER_REJECT = frozenset(
-    {"persistent", "ephemeral", "consistent", "local", "public", "private", "encrypted", "ttl"}
-    | {"versioned", "index", "references", "unique"}
-)
-"""The slot properties that reject no write, or have a check of their own here."""
 _BOUNDS = dict.fromkeys(v.EXACT, ("ge", "gt", "le", "lt")) | dict.fromkeys(
     (v.STRING, v.LIST), ("min_length", "max_length")
 )
@@ -240,7 +235,7 @@ class FallibleInterpreter(Interpreter):
             return any(prop.name == "max_instances" for prop in owner.properties)
         if write.value and may_reject_file(self.context, write.table):
             return True
-        return not write.table.properties <= _NEVER_REJECT
+        return write.table.annotations.may_reject_write
 
     def _may_collide(self, write: Write, before: State) -> Term:
         """Return the condition that a write gives a row new values in a `unique` field."""

@@ -44,7 +44,7 @@ def may_reject_file(context: Context, table: Table) -> bool:
     is_local = table.name in context.tables.per_process() or (
         context.tables.is_clustered and table.consistency != "strong"
     )
-    return table.kind == "log" or "versioned" in table.properties or is_local
+    return table.kind == "log" or table.annotations.versioned or is_local
 
 
 def _declares_file(program: Program, declared: n.TypeRef) -> bool:

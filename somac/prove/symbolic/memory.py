@@ -124,7 +124,7 @@ class Memory:
 
     def _expire(self, *tables: Table) -> None:
         for table in tables:
-            can_expire = "ttl" in table.properties and self._context.types.at(table, ())
+            can_expire = table.annotations.expires and self._context.types.at(table, ())
             self._run.tables_read[table.name] = None
             if can_expire and not self._run.instant:
                 self._run.lose_rows(table)
@@ -207,16 +207,15 @@ class Memory:
         if declared is not None:
             run.fail(t.not_(within_bounds(program, declared, value)))
         value = self._read_back(declared, value, given)
-        if "immutable" in table.properties:
+        if table.annotations.immutable:
             run.fail(run.has(table, key))
-        if "evict" in table.properties:
+        if table.annotations.evicts:
             run.lose_rows(self._tables.of("slot", slot))
             run.lose_rows(self._tables.of("log", slot))
-        for prop in slot.properties:
-            if prop.name == "capacity" and prop.args and isinstance(prop.args[0], n.Int):
-                is_full = t.le(t.number(prop.args[0].value), self._length(slot))
-                if table.consistency is None:  # Otherwise it counts only this node's rows.
-                    run.fail(t.and_(t.not_(run.has(table, key)), is_full))
+        if (capacity := table.annotations.capacity) is not None:
+            is_full = t.le(t.number(capacity), self._length(slot))
+            if table.consistency is None:  # Otherwise it counts only this node's rows.
+                run.fail(t.and_(t.not_(run.has(table, key)), is_full))
         for collides in self._collisions(table, value):
             with run.for_each() as other:
                 run.fail(t.and_(t.exists(other, collides(other)), t.not_(collides(key))))

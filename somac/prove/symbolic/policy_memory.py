@@ -157,7 +157,7 @@ class PolicyMemory(Memory):
         row = choice(has, run.row(table, key), stored_row(run.types, origin, table, key))
         if not row.cases:
             return run.caller.is_system, TRUE
-        is_fresh = run.fresh("Bool") if "ttl" in table.properties else TRUE
+        is_fresh = run.fresh("Bool") if table.annotations.expires else TRUE
         exists = t.or_(run.caller.is_system, has, t.and_(origin.has(table.name, key), is_fresh))
         is_visible = t.and_(exists, self.permits(READ, table, key, row))
         if operation == READ:
@@ -192,11 +192,11 @@ class PolicyMemory(Memory):
             own = [write for write in writes if write.table is table]
             if any(write.value is None for write in own):
                 # A row may have expired instead, or have been inserted and deleted again.
-                is_exact = "ttl" not in table.properties and not any(x.value for x in own)
+                is_exact = not table.annotations.expires and not any(x.value for x in own)
                 with run.for_each() as key:
                     existed = run.now.origin.has(table.name, key)
                     if not is_exact:
-                        is_deleted = FALSE if "ttl" in table.properties else existed
+                        is_deleted = FALSE if table.annotations.expires else existed
                         existed = t.or_(is_deleted, run.fresh("Bool"))
                     stays = t.or_(run.has(table, key), t.not_(existed))
                 run.lose_rows(states, partial(t.substitute, stays, key))

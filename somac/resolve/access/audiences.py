@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.program import Program
-from ..annotations.access_control import PUBLIC
+from ..annotations.slot_annotations import written_annotations
 from ..code.bodies import Body
 from ..code.name_resolution import FoundSlot, resolve
 
 
 def is_public_slot(slot: n.Slot) -> bool:
     """Return whether a slot is declared to need no policy."""
-    return any(prop.name == PUBLIC for prop in slot.properties)
+    return written_annotations(slot).public
 
 
 def audience_of(node: n.Node) -> tuple[n.Audience, ...]:

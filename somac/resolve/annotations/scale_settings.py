@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from ...frontend import nodes as n
 from ...frontend.declarations.program_scale import is_local, top_level_scales
 from ...frontend.program import LIVE_KINDS, Program, per_program, sections
+from .slot_annotations import slot_annotations, written_annotations
 
-REFERENCE = "reference"
-"""The property of a slot that every database of a sharded deployment holds whole."""
 SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
 SCAN, BOUNDED = "scan", "bounded"
 """The annotations of a handler that may read a whole slot, and of one that must not grow."""
 _DURABLE = frozenset({"persistent", "retain", "replicated"})
-_PER_PROCESS = frozenset({"ephemeral", "local"})
 
 
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
@@ -55,7 +51,7 @@ def scale_json(cell: n.Cell) -> dict[str, object] | None:
 
 def reference_conflict(cell: n.Cell, slot: n.Slot) -> str | None:
     """Return why a slot cannot be a `[reference]` slot, or None if it can."""
-    written = [prop.name for prop in slot.properties]
+    written = written_annotations(slot).names
     if slot.name in shards_of(cell):
         return "it is listed in `shard`"
     if slot.type.name != "Map":
@@ -70,9 +66,9 @@ def consistency_of(cell: n.Cell) -> str | None:
     return None if scale is None else str(scale.get("consistency", "strong"))
 
 
-def is_replicated(cell: n.Cell, properties: Collection[str]) -> bool:
-    """Return whether a slot is replicated. `properties` must include the implied ones."""
-    return scale_of(cell) is not None and _PER_PROCESS.isdisjoint(properties)
+def is_replicated(program: Program, cell: n.Cell, slot: n.Slot) -> bool:
+    """Return whether the nodes of a cluster replicate a slot."""
+    return scale_of(cell) is not None and not slot_annotations(program, slot).is_per_process
 
 
 def is_shared(program: Program, cell: n.Cell) -> bool:
@@ -99,11 +95,11 @@ def opts_out(cell: n.Cell) -> bool:
     Without `scale`, its ids and states then stay on the disk that has its rows.
     """
     slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
-    declared = [{prop.name for prop in slot.properties} for slot in slots]
-    deciding = [names for names in declared if names & _DURABLE] or declared
-    return is_local(cell) or (bool(slots) and all("local" in names for names in deciding))
+    declared = [written_annotations(slot) for slot in slots]
+    deciding = [written for written in declared if _DURABLE & {*written.names}] or declared
+    return is_local(cell) or (bool(slots) and all(written.local for written in deciding))
 
 
-def is_shared_slot(program: Program, cell: n.Cell, properties: Collection[str]) -> bool:
-    """Return whether PostgreSQL stores a slot. `properties` must include the implied ones."""
-    return is_shared(program, cell) and _PER_PROCESS.isdisjoint(properties)
+def is_shared_slot(program: Program, cell: n.Cell, slot: n.Slot) -> bool:
+    """Return whether PostgreSQL stores a slot."""
+    return is_shared(program, cell) and not slot_annotations(program, slot).is_per_process

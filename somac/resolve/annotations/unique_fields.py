@@ -5,8 +5,7 @@ from __future__ import annotations
 from ...frontend import nodes as n
 from ...frontend.program import Program, per_program
 from .scale_settings import consistency_of
-
-UNIQUE, INDEXED = "unique", "indexed"
+from .slot_properties import UNIQUE
 
 FieldSets = tuple[tuple[str, ...], ...]
 

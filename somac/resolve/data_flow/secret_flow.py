@@ -8,16 +8,13 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.settings import setting_read
 from ...frontend.program import Program, per_program
+from ..annotations.slot_annotations import written_annotations
 from ..code.bodies import Body
 from ..code.effects import Operation
 from ..code.jobs import JobCall
 from .value_flow import ValueFlow, error_of, variable_of
 
 _OF_KEYS = frozenset({"has", "len", "keys", "backend"})
-
-
-def has_property(owner: n.Slot | n.Workflow, name: str) -> bool:
-    return any(prop.name == name for prop in owner.properties)
 
 
 @per_program
@@ -76,12 +73,13 @@ class SecretFlow(ValueFlow):
             self._requests.add(vertex)
 
     def _add_slot_operation(self, use: Operation, slot: n.Slot) -> None:
+        written = written_annotations(slot)  # this decides how runs and jobs are stored
         if use.effects & Effect.WRITE_SLOT:
-            if not has_property(slot, "persistent"):  # otherwise the program itself has stored it
+            if not written.persistent:  # otherwise the program itself has stored it
                 self._link(map(id, use.args[-1:]), id(slot))
         elif use.name not in _OF_KEYS:
             self._link([id(slot)], id(use.node))
-            if has_property(slot, "encrypted"):
+            if written.encrypted:
                 self._sources[id(slot)] = f"the encrypted slot '{slot.name}'"
                 # A type error quotes its operand, and the runtime can mask only settings.
                 self._link([id(slot)], error_of(use.body))

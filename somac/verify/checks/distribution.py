@@ -15,10 +15,10 @@ from ...frontend import nodes as n
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.program import sections, slots_of
 from ...resolve.annotations.scale_settings import scale_of, shards_of
+from ...resolve.annotations.slot_annotations import SlotAnnotations, written_annotations
 from ..results.report import CheckResult, ReportBlock, advisory, failed, passed, warned
 
 NOT_ENFORCED = " — not enforced by this runtime"
-NODE_LOCAL = frozenset({"ephemeral", "local"})
 STATES = ("single", "distributed", "partitioned", "recovering")
 
 Delivers = Callable[[str], bool]
@@ -117,7 +117,7 @@ class _DistributionChecker:
     def on_one_node(self, name: str) -> bool:
         """Return whether a slot is node-local."""
         slot = self.slots.get(name)
-        return slot is not None and not NODE_LOCAL.isdisjoint(p.name for p in slot.properties)
+        return slot is not None and written_annotations(slot).is_per_process
 
     def shards(self) -> Iterator[CheckResult]:
         names = self.plan.shards
@@ -134,22 +134,22 @@ class _DistributionChecker:
         if slot is None:
             yield failed(f"shard '{name}' is not a declared memory slot")
             return
-        written = {p.name for p in slot.properties}
+        written = written_annotations(slot)
         yield passed(f"shard: '{name}' is a valid memory slot")
-        if "persistent" in written and self.delivers("durable"):
+        if written.persistent and self.delivers("durable"):
             yield passed(f"shard '{name}' is [persistent] — data survives node restart")
-        elif "persistent" in written:
+        elif written.persistent:
             yield warned(
                 f"shard '{name}' is [persistent] — data survives node restart{NOT_ENFORCED}"
             )
-        elif "ephemeral" in written:
+        elif written.ephemeral:
             yield warned(
                 f"shard '{name}' is [ephemeral] — data lost on node failure"
                 " (tolerance provides no durability guarantee)"
             )
         yield self.consistency(name, written)
 
-    def consistency(self, shard: str, written: set[str]) -> CheckResult:
+    def consistency(self, shard: str, written: SlotAnnotations) -> CheckResult:
         level = self.plan.consistency
         if level == "eventual":
             return advisory(
@@ -157,7 +157,7 @@ class _DistributionChecker:
             )
         if level == "causal":
             text = f"consistency: causal — operations on '{shard}' respect causal ordering"
-        elif "consistent" in written:
+        elif written.consistent:
             text = f"consistency: strong — [consistent] memory '{shard}'"
             text += " with linearizable reads/writes"
         else:
@@ -201,8 +201,7 @@ class _DistributionChecker:
 
     def local_slots(self) -> Iterator[CheckResult]:
         for slot in self.slots.values():
-            written = {p.name for p in slot.properties}
-            if slot.name not in self.plan.shards and written & NODE_LOCAL:
+            if slot.name not in self.plan.shards and self.on_one_node(slot.name):
                 text = f"memory '{slot.name}' is node-local — not distributed (fast path)"
                 yield self.claim(text, "node_local")
 
@@ -216,7 +215,7 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
     if plan.shards:
         yield f"{name}: {_backends(plan)}"
     for slot in slots_of(cell).values():
-        if slot.name in plan.shards and any(prop.name == "evict" for prop in slot.properties):
+        if slot.name in plan.shards and written_annotations(slot).evicts:
             yield f"{name}: on PostgreSQL, '{slot.name}' has `evict` and is in the first database"
     if delivers("leader") and (text := _schedule(cell, plan)):
         yield f"{name}: {text}"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from somac.check.effects.jobs import _VALUE_CHECKS
-from somac.check.storage.slot_properties import ADDED, BUILT_IN
 from somac.check.types.constraints import _CONSTRAINTS
 from somac.frontend.catalogue.annotations import Target, annotations_of
+from somac.resolve.annotations.slot_properties import ADDED, BUILT_IN
 
 ROUTE = 'cell A [public] { on f() [POST "/", %s] { 1 } }'
 

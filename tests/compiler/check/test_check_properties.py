@@ -9,16 +9,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.check import check
-from somac.check.storage.slot_properties import (
-    BUILT_IN,
-    PropertyTable,
-    format_duration,
-    property_table,
-)
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable, property_table
 from somart.core.base.editions import LATEST
+from somart.core.base.units import format_duration
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
 NAMES = [info.name for info in BUILT_IN]

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.check.storage.slot_properties import BUILT_IN
 from somac.cli.commands import invoke
 from somac.frontend.base.spelling import edit_distance, misspelt
+from somac.resolve.annotations.slot_properties import BUILT_IN
 from tests.compiler.check.checked_programs import errors
 
 PROPERTIES = [info.name for info in BUILT_IN]

@@ -1,0 +1,106 @@
+"""A slot's annotations are resolved once, to a record that agrees with the runtime's rules."""
+
+import ast
+
+import pytest
+from hypothesis import assume, given, settings
+from hypothesis import strategies as st
+
+from somac.frontend.catalogue.annotations import Target, annotations_of
+from somac.frontend.program import slots_of
+from somac.resolve.annotations.slot_annotations import slot_annotations, written_annotations
+from somart.core.model.slot_properties import rules_of
+from tests.support.paths import ROOT
+from tests.support.programs import compile_program, load_program
+
+DEFINITIONS = """
+cell property secret { rules { implies [encrypted, sticky] } }
+cell property sticky { rules { implies [immutable] } }
+cell backend disk { rules { matches [versioned] native "sqlite" } }
+"""
+IN_BOTH = ("persistent", "immutable", "versioned", "encrypted", "capacity")
+IN_BOTH += ("max_key_bytes", "max_value_bytes", "max_element_bytes")
+"""The fields that `SlotAnnotations` and `SlotRules` share."""
+SAMPLES = [info.example for info in annotations_of(Target.SLOT).values()]
+SAMPLES = [x for x in SAMPLES if not x.startswith(("references", "tenant", "no_tenant"))]
+
+
+def program_with(annotations):
+    slot = f"rows: Map<String, Row> [{', '.join(annotations)}]"
+    row = "cell type Row { email: String, customer: String }"
+    program = load_program(f"{DEFINITIONS}{row}\ncell A {{ memory {{ {slot} }} }}")
+    return program, slots_of(program.cells[-1])["rows"]
+
+
+@pytest.mark.slow
+@settings(max_examples=25)
+@given(st.lists(st.sampled_from([*SAMPLES, "secret", "sticky", "capacity(7)"]), min_size=1))
+def test_the_record_agrees_with_the_runtime(annotations):
+    program, slot = program_with(annotations)
+    record = slot_annotations(program, slot)
+    (cell,) = compile_program(program).cells
+    rules = rules_of(cell.soma_slots["rows"].props)
+    assume(not record.ephemeral)  # `check` rejects the annotations that would make it persistent
+    assert {x: getattr(record, x) for x in IN_BOTH} == {x: getattr(rules, x) for x in IN_BOTH}
+    assert (record.is_timed, record.evicts) == (rules.timed, rules.evict is not None)
+
+
+def test_implications_are_transitive_and_not_written():
+    program, slot = program_with(["secret", "retain(1d)"])
+    implied = ("encrypted", "sticky", "persistent", "immutable", "consistent")
+    assert slot_annotations(program, slot).implied == implied
+    assert written_annotations(slot).names == ("secret", "retain")
+
+
+@pytest.mark.parametrize(
+    ("annotations", "is_persistent"),
+    [(["versioned"], True), (["versioned", "ephemeral"], False), (["encrypted"], False)],
+)
+def test_a_declared_backend_makes_a_slot_persistent(annotations, is_persistent):
+    assert slot_annotations(*program_with(annotations)).persistent is is_persistent
+
+
+def test_the_last_of_a_repeated_limit_counts():
+    assert slot_annotations(*program_with(["capacity(5)", "capacity(9)"])).capacity == 9
+
+
+def test_a_pass_sees_an_implied_annotation(soma_on):
+    def explanation(annotation):
+        source = f"""{DEFINITIONS}cell A {{
+            memory {{ rows: Map<String, Int> [persistent, {annotation}] }}
+            on large() {{ rows.values |> filter(x => x > 5) |> take(3) }}
+        }}"""
+        return soma_on(source, "explain", manifest='[package]\nedition = "2028"').out
+
+    assert "encrypted slot" in explanation("encrypted")
+    assert explanation("secret") == explanation("encrypted")
+
+
+MEANINGFUL = {"persistent", "ephemeral", "immutable", "versioned", "encrypted", "ttl", "retain"}
+MEANINGFUL |= {"capacity", "evict"}
+READERS = {
+    "resolve/annotations/slot_annotations.py": "it makes the record",
+    "resolve/annotations/scale_settings.py": "it names an annotation that `reference` excludes",
+    "check/storage/slot_properties.py": "it checks how they are written",
+    "autofix/fixes.py": "it edits the source",
+    "lsp/field_uses.py": "it tells arguments that are fields from other words",
+    "frontend/declarations/foreign_keys.py": "it runs before anything is resolved",
+}
+
+
+def compared_names(source):
+    """Return the annotations whose names some code compares or matches."""
+    tests = (x for x in ast.walk(ast.parse(source)) if isinstance(x, ast.Compare | ast.MatchValue))
+    parts = (part for test in tests for part in ast.walk(test))
+    return {part.value for part in parts if isinstance(part, ast.Constant)} & MEANINGFUL
+
+
+def test_no_pass_tests_the_name_of_an_annotation():
+    assert compared_names('any(p.name in ("ttl", "other") for p in slot.properties)') == {"ttl"}
+    sources = {path: path.read_text("utf-8") for path in (ROOT / "somac").rglob("*.py")}
+    readers = {
+        path.relative_to(ROOT / "somac").as_posix()
+        for path, source in sources.items()
+        if any(f'"{name}"' in source for name in MEANINGFUL) and compared_names(source)
+    }
+    assert readers == READERS.keys()
