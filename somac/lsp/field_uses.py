@@ -15,7 +15,7 @@ from itertools import product
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtin_signatures import FIELD_NAME, Parameter
-from ..frontend.catalogue.builtins import BUILTINS
+from ..frontend.catalogue.builtins import BUILTINS, has_trait
 from ..frontend.declarations.foreign_keys import foreign_keys
 from ..frontend.expansion.form_records import NEW_FORM
 from ..frontend.program import Program, slots_of
@@ -32,7 +32,6 @@ Owner = Hashable
 
 _KEY_PARAMETERS = frozenset({"key", "measure", "order", "more"})
 """The parameters of Map and query builtins that take a field's name among other strings."""
-_COPYING = frozenset({"with", "merge", "without", "select", "push", "concat"})
 _PATH = re.compile(r'"?(?:lowercase\s*\(\s*)?([\w.]+)')
 
 
@@ -275,7 +274,7 @@ class FieldUses:
 
     def _scan_builtin(self, name: str, args: Sequence[n.Expr], result: Type) -> None:
         kinds = [self._types.of(one) for one in args]
-        if name in _COPYING:
+        if has_trait(name, "copies-fields") and not name.endswith("_join"):
             for kind in kinds[: 2 if name in ("merge", "concat") else 1]:
                 self._link(kind, result)
         if name == NEW_FORM and kinds:

@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from somart.core.model.index_spec import CASE_CHANGES
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..resolve.code.bodies import Body
@@ -17,7 +19,6 @@ from ..resolve.code.call_syntax import literal_string
 from .code import Code
 
 _ALTERNATIVES = re.compile(r"\^\((?:\?:)?([\w|-]+)\)\$")
-_CASE_CHANGES = {"lowercase": str.lower, "uppercase": str.upper}
 _HELPERS_MAX = 3  # the calls through which a value is followed
 _EXITS = (n.Return, n.Require, n.Break, n.Continue)
 
@@ -188,7 +189,7 @@ class _Finder:
         name, args = self._code.builtin(self._body, call)
         if name == "to_string":
             return self._printed(args[0])
-        if change := _CASE_CHANGES.get(name):
+        if change := CASE_CHANGES.get(name):
             given = self.choices(args[0])
             values = tuple(dict.fromkeys(map(change, given.values)))
             return Choices(values, given.is_complete, frozenset(map(change, given.doubtful)))

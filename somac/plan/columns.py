@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from somart.core.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, STATE, UNTYPED, Column, Step
+from somart.core.model.index_spec import (
+    CASE_CHANGES,
+    FIELD,
+    ITEMS,
+    OPTIONAL_FIELD,
+    STATE,
+    UNTYPED,
+    Column,
+    Step,
+)
 from somart.core.model.query import KEY, TUPLE_KEY, Columns
 
 from ..frontend import nodes as n
@@ -252,13 +261,13 @@ class ColumnFinder:
         return value.then(("default", *encode([])), value.type.present) if is_empty else None
 
     def _function(self, term: Term, name: str, args: tuple[n.Expr, ...]) -> Path | None:
-        is_step = name in ("lowercase", "uppercase", "split", "nth", "get_status")
+        is_step = name in (*CASE_CHANGES, "split", "nth", "get_status")
         value = self.path(term.at(args[0])) if is_step and args else None
         if value is None or (STATE,) in value.steps:
             return None
         is_string = value.type.kind in ("String", "Any")
         match name, args[1:]:
-            case "lowercase" | "uppercase", () if is_string:
+            case _, () if name in CASE_CHANGES and is_string:
                 return value.then((name,), t.STRING)
             case "split", (separator,) if is_string and literal_string(separator):
                 step = name, literal_string(separator)

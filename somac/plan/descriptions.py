@@ -19,6 +19,7 @@ from somart.core.model.query_plan import Access, Plan
 from somart.core.model.row_expression import GROUP_KEY, Tree, tree_of
 
 from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import BUILTINS
 from .code import text_of
 from .columns import Term, is_spread
 from .program_plans import Case
@@ -76,7 +77,7 @@ def column_text(column: str) -> str:
             text = f"key{args or ''}"
         elif name == ITEMS:
             text = f"{text or 'value'}[]"
-        elif name in ("lowercase", "uppercase", "split", STATE):
+        elif name in BUILTINS or name == STATE:
             text = f"{'get_status' if name == STATE else name}({text or 'value'})"
     direction = q.DESCENDING if found.descending else ""
     return (text or "value") + direction

@@ -18,6 +18,7 @@ from somart.core.model.query import Comparison, Junction, Split
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.base.limits import POLICY_FIXED_COLUMNS
+from ..frontend.catalogue.builtins import has_trait
 from ..resolve.access.policies import RowPolicy, restricting
 from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
@@ -25,8 +26,6 @@ from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms
 from .conditions import Condition, ConditionReader, junction, operands_of, parts_of
 
-_TOTAL_STEPS = (FIELD, OPTIONAL_FIELD, ITEMS, "key", "int", "default", "lowercase", "uppercase")
-"""The steps of a column that fail for no row of the declared type."""
 _OTHER_USE = ""
 """Stands for a use of the row or key that no equality can replace."""
 
@@ -148,7 +147,7 @@ class _PolicyReader(ConditionReader):
         return condition
 
     def compare(self, path: Path, op: q.Operator, operand: Term) -> Condition:
-        is_field = all(step[0] in _TOTAL_STEPS for step in path.steps)
+        is_field = all(_is_total(step[0]) for step in path.steps)
         self._is_exact &= is_field and not q.is_untyped(self._columns.column(path))
         self._is_exact &= op != q.PREFIX or not path.type.absence
         return super().compare(path, op, operand)
@@ -245,3 +244,9 @@ def _may_cycle(code: Code, operand: Term) -> bool:
         id(body.root) in code.recursive or n.While in map(type, code.resolution.nodes(body))
         for body in code.graph.reachable(callees)
     )
+
+
+def _is_total(step: str) -> bool:
+    """Return whether a step of a column fails for no row of the declared type."""
+    is_access = step in (FIELD, OPTIONAL_FIELD, ITEMS, "key", "int", "default")
+    return is_access or has_trait(step, "total")

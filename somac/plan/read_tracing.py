@@ -307,7 +307,7 @@ class _Frame:
         kind = self._code.types.of(node).kind
         if op == "+" and kind == "String":
             return build.add(r.TEXT, None, left, right)
-        is_known = build.is_given(left, right) or (op in r.SQL_CALLS and kind == "Int")
+        is_known = build.is_given(left, right) or (op in r.SQL_OPERATORS and kind == "Int")
         return build.add(r.CALL, op, left, right) if is_known else build.unknown(node)
 
     def _access(self, node: n.Field | n.Method) -> Symbol:
@@ -366,7 +366,7 @@ class _Frame:
         if name == "to_string":
             return build.add(r.TEXT, None, *args)
         is_early = (name in EARLY_BUILTINS or name == "range") and build.is_given(*args)
-        if is_early or (args and name in r.SQL_CALLS):
+        if is_early or (args and name in BUILTINS and BUILTINS[name].runs_in_sql):
             return build.add(r.CALL, name, *args)
         return self._trace.collections.call(node, name, args)
 

@@ -7,11 +7,17 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from ..frontend.catalogue.builtins import BUILTINS, FURTHER_FORMS, NATIVE, ROUND_PLACES, Builtin
+from ..frontend.catalogue.builtins import (
+    BUILTINS,
+    FURTHER_FORMS,
+    NATIVE,
+    ROUND_PLACES,
+    Builtin,
+    has_trait,
+)
 
 _EXAMPLE = "> "
 _HIDDEN_FAMILIES = ("bits", "native", "text in bulk")
-_SUPERSEDED = ("str_len", "str_at", "str_eq", "http_get", "http_post")
 
 
 class BuiltinDoc(NamedTuple):
@@ -47,7 +53,9 @@ class BuiltinDoc(NamedTuple):
     def is_hidden(self) -> bool:
         """Whether completion omits the builtin, because new programs rarely need it."""
         family = (BUILTINS.get(self.name) or NATIVE[self.name]).family
-        return self.is_deprecated or family in _HIDDEN_FAMILIES or self.name in _SUPERSEDED
+        return (
+            self.is_deprecated or family in _HIDDEN_FAMILIES or has_trait(self.name, "superseded")
+        )
 
 
 @cache

@@ -14,6 +14,7 @@ from somart.core.base.log_escaping import is_secret_field
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.catalogue.slot_operations import canonical_name
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.form_records import BIND_FORM, form_record
@@ -29,7 +30,6 @@ Path = tuple[str, ...]
 Parts = Mapping[Path, Path]
 """The unshown fields of a form that a value contains, by their paths in that value."""
 
-_FRESH_KEYS = ("next_id", "uuid")
 _CALL_DEPTH = 3
 
 
@@ -200,7 +200,7 @@ class _Flow:
                 return all(self._is_fresh(arm.body) for arm in key.arms)
         parts = self._context.nodes(key) if isinstance(key, n.Str) else children(key)
         return (
-            (isinstance(key, n.Call) and key.name in _FRESH_KEYS)
+            (isinstance(key, n.Call) and has_trait(key.name, "unique"))
             or (isinstance(key, n.Name) and key.name in self._fresh)
             or any(self._is_fresh(part) for part in parts if part is not key)
         )

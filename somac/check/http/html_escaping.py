@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.catalogue.builtins import Effect, builtins_marked, builtins_with, has_trait
 from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
 from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -22,9 +23,8 @@ page that the program generated. `MIXED`: client input, or stored data embedded 
 """
 
 _NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
-_STATES = frozenset({"get_status", "valid_transitions"})  # these return state names from the source
-_HARMLESS = frozenset({"escape_html", "markup", "html", "to_int", "to_float"}) | _STATES
-_JOINING = frozenset({"concat", "join", "render", "render_each", "replace", "pad_start", "pad_end"})
+_STATES = builtins_with(Effect.READ_STATE)  # these return state names from the source
+_HARMLESS = builtins_marked("escapes") | _STATES
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
@@ -158,4 +158,4 @@ class _TaintAnalysis:
         if name in ("map", "reduce") and isinstance(args[-1], n.Lambda):
             args = args[1:]  # the items reach the result only through the lambda
         found = max(map(self.of, args), default=CLEAN)
-        return MIXED if found and name in _JOINING else found
+        return MIXED if found and has_trait(name, "joins") else found

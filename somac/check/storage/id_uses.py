@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.diagnostics import Diagnostic
 from ...plan.code import Code, Source
 from ...plan.pipelines import pipelines_of
@@ -17,7 +18,6 @@ from ...resolve.code.call_syntax import literal_string
 from ...resolve.data_flow.id_flow import ITSELF, IdWrite, id_writes
 from ..context import CheckContext, warning
 
-_SORTS = ("sort", "sort_by", "min_by", "max_by")
 _FROM_THE_END = ("reverse", "last", "bottom")
 _NEW_ITEMS = ("map", "pluck", "flatten", "agg")
 _INEQUALITIES = ("<", "<=", ">", ">=")
@@ -130,7 +130,7 @@ def _ordering_call(source: Source, calls: list[_Call], writes: list[IdWrite]) ->
     calls = list(takewhile(lambda call: call.name not in _NEW_ITEMS, calls))
     # Only the first key of a sort matters. An id is a good way to break ties, also in a cursor.
     for node, name, args in reversed(calls):
-        if name in _SORTS:
+        if has_trait(name, "sorts"):
             return node if _sorts_by_id(name, args, parts) else None
     for node, name, args in calls:
         is_by_key = bool(key_parts) and source.part != "list" and name in _FROM_THE_END

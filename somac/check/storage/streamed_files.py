@@ -8,7 +8,7 @@ from somart.core.base import limits
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.builtins import Effect, builtins_marked
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.annotations.routes import max_body_of, routed_handlers
 from ...resolve.annotations.scale_settings import (
@@ -26,8 +26,8 @@ from ..context import CheckContext, warning
 from .slot_properties import implied_properties
 
 _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
-_PRINTING = ("print", "to_string", "concat", "sort", "sha256", "md5")
-_KEYED = ("distinct", "group_by", "sort_by", "min_by", "max_by")
+_PRINTING = builtins_marked("prints")
+_SORTS = builtins_marked("sorts")
 
 
 def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
@@ -122,7 +122,7 @@ def _printed_operands(context: CheckContext, body: Body, node: n.Node) -> list[n
         return []
     if uses.is_builtin(body, node, *_PRINTING):
         return list(node.args)
-    if node.args and uses.is_builtin(body, node, *_KEYED):
+    if node.args and uses.is_builtin(body, node, "distinct", "group_by", *_SORTS):
         rows, *keys = node.args
         is_of_files = context.types.of(rows).element.name == "File"
         return [rows] if not keys or (is_of_files and CONTENT in map(literal_string, keys)) else []

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, supplied_names
-from ...frontend.catalogue.builtins import SETTING
+from ...frontend.catalogue.builtins import SETTING, builtins_marked
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body
 from ..context import CheckContext
@@ -15,10 +15,7 @@ from ..context import CheckContext
 _FIXES_HOST = re.compile(r"/[^/\\]|[^/]*[?#]|[^/]*[^/:]/|(?:[a-z]+:)?//[^/]+[/?#]", re.IGNORECASE)
 """Matches a beginning after which nothing can change the host."""
 _TEXT_TYPES = ("String", "Any", "Map", "List", "Request")
-_KEEP_HOST = frozenset(
-    {"trim", "lowercase", "to_string", "url_decode", "concat", "replace", "slice", "nth", "get"}
-    | {"pad_start", "pad_end"}
-)
+_KEEP_HOST = builtins_marked("keeps") | builtins_marked("leads") | {"get"}
 """The builtins whose result may begin like their first argument."""
 
 

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
-from ...frontend.catalogue.builtins import ROW_STREAMS, Effect
+from ...frontend.catalogue.builtins import RESPONSE_BUILDERS, Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.syntax.foreign_syntax import code_only
 from ...frontend.text_edits import Edit
@@ -19,8 +19,6 @@ from ..context import CheckContext
 from .findings import insert, trap
 from .propagation import origins
 from .statements import discarded
-
-_BUILDERS = ("response", "html", "redirect", "sse", "sse_progress", "send_file", *ROW_STREAMS)
 
 
 def check_responses(context: CheckContext) -> Iterator[Diagnostic]:
@@ -50,7 +48,7 @@ def check_searched_messages(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _is_response(node: n.Node) -> bool:
-    return isinstance(node, n.Call) and node.name in _BUILDERS
+    return isinstance(node, n.Call) and node.name in RESPONSE_BUILDERS
 
 
 def _responses(context: CheckContext, body: Body, value: n.Node) -> list[n.Call]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import misspelt
-from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.builtins import Effect, has_trait
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
@@ -18,9 +18,6 @@ from ...resolve.code.scopes import Scopes, Var
 from ...typecheck.model import MAPS
 from ..context import CheckContext
 from .findings import insert, trap
-
-_VALIDATING = frozenset(("decimal", "from_json", "from_csv", "parse_time", "date", "datetime"))
-"""Pure builtins that are worth calling only to see whether they fail."""
 
 
 def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -147,7 +144,7 @@ def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
     for call in calls(nodes):
         target = context.resolution.call(body, call)
         is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
-        if call.name in _VALIDATING or not (is_builtin or isinstance(target, VariantCall)):
+        if has_trait(call.name, "validates") or not (is_builtin or isinstance(target, VariantCall)):
             return False
     if isinstance(value, n.Call) and value.name == "shuffle":  # it works in place in Python
         return True

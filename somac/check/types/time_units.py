@@ -8,6 +8,7 @@ from dataclasses import replace
 from enum import Enum
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import builtins_marked
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls, literal_string
@@ -27,7 +28,7 @@ _RESULTS = {"now": _Unit.SECONDS, "now_ms": _Unit.INSTANT, "parse_time": _Unit.I
 _SAME_UNIT = frozenset({"+", "-", "+=", "-=", "<", "<=", ">", ">=", "==", "!="})
 _USE_NOW_MS = "write `now_ms()` instead of `now()`"
 
-_TAKE_MILLISECONDS = ("format_time", "date", "datetime", "date_parts")
+_TAKE_MILLISECONDS = builtins_marked("milliseconds")
 _ROUNDS = 3
 """How many fields and calls a unit is followed through."""
 

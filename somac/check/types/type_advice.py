@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.syntax.foreign_syntax import library_hint
 from ...resolve.code.bodies import Body
@@ -19,8 +20,6 @@ _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
 _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _SIZED = ("String", "List", *MAPS)
-_NEW_VALUES = frozenset(["push", "with", "without", "merge", "sort", "sort_by", "reverse"])
-"""Builtins whose counterparts in other languages mutate their first argument."""
 
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
@@ -129,7 +128,7 @@ def _discarded_value(
 
 def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Advise on a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
-    if not (isinstance(value, n.Call) and value.name in _NEW_VALUES and value.args):
+    if not (isinstance(value, n.Call) and has_trait(value.name, "updates") and value.args):
         return
     resolution, changed = context.resolution, value.args[0]
     if (

@@ -8,37 +8,9 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
+from ...frontend.catalogue.builtins import has_trait
 from ...resolve.code.scopes import Var
 from ..naming.routines import Routine, Routines
-
-_MAKERS = frozenset({"list", "push", "map", "with", "range", "filter"})
-_READERS = frozenset(
-    [
-        "len",
-        "print",
-        "nth",
-        "join",
-        "contains",
-        "index_of",
-        "to_string",
-        "to_json",
-        "type_of",
-        "sum_by",
-        "avg_by",
-        "count_by",
-        "filter",
-        "map",
-        "find",
-        "any",
-        "all",
-        "count",
-        "reduce",
-        "with",
-        "group_by",
-        "sort",
-        "reverse",
-    ]
-)
 
 
 class EscapeAnalysis:
@@ -123,13 +95,13 @@ class EscapeAnalysis:
         """Return whether an expression evaluates to a new, unaliased List or Map."""
         if isinstance(value, n.ListLit):
             return True
-        return self._builtin(value)[0] in _MAKERS
+        return has_trait(self._builtin(value)[0], "fresh")
 
     def _is_non_escaping(self, node: n.Name, parent: n.Node | None) -> bool:
         """Return whether this use of a variable cannot create an alias of its value."""
         if isinstance(parent, n.Call):
             name, args = self._builtin(parent)
-            return name in _READERS and (args[0] is node or name in ("print", "join"))
+            return has_trait(name, "borrows") and (args[0] is node or name in ("print", "join"))
         if isinstance(parent, n.Field | n.Method):
             return parent.target is node
         if isinstance(parent, n.Binary):

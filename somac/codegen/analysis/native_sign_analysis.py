@@ -19,10 +19,6 @@ from .native_types import NativeTypes
 
 ANY, NATURAL, POSITIVE = range(3)  # the sign lattice: unknown, >= 0, > 0
 
-_NATURAL = frozenset(
-    """abs bit_len bit_test gcd hm_has hm_len len sb_len sqrt_int str_at str_len regex_count
-    regex_match""".split()  # noqa: SIM905
-)
 _OWN = frozenset({"let", "assigned", "for"})  # variables that get all their values in the handler
 
 
@@ -137,7 +133,9 @@ class SignAnalysis:
         rule = _RULES.get(name)
         if rule is not None and len(known) == 2:
             return rule(known[0], known[1])
-        return NATURAL if name in _NATURAL else ANY
+        # In their rows, the trait would also change the types in ordinary handlers.
+        is_natural = "natural" in target.builtin.traits or name in ("abs", "str_at")
+        return NATURAL if is_natural else ANY
 
 
 def _combined(op: str, left: int, right: int) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import NATIVE
+from ...frontend.catalogue.builtins import BUILTINS, NATIVE
 from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
@@ -12,20 +12,14 @@ from ..naming.routines import Routine, Routines
 from . import collection_types as k
 
 _RESULTS = {
-    **dict.fromkeys(("len", "floor", "ceil", "round", "to_int", "str_len", "str_at"), k.INT),
-    **dict.fromkeys(("sqrt", "log", "exp", "pow", "random", "to_float", "sin", "cos"), k.FLOAT),
-    **dict.fromkeys(("to_string", "read_file"), k.STRING),
-    **dict.fromkeys(("map", "filter", "range"), k.LIST),
-    "bit_test": k.INT,
-    "str_eq": k.BOOL,
-    "nth": k.INT,
-    "reduce": k.INT,
-    "fold": k.INT,
+    **{name: builtin.result for name, builtin in BUILTINS.items() if builtin.native},
+    **{name: builtin.result for name, builtin in NATIVE.items()},
+    # These have a single result type only under native semantics.
+    **dict.fromkeys(("to_int", "nth", "reduce", "fold"), k.INT),
+    **dict.fromkeys(("random", "to_float"), k.FLOAT),
+    "read_file": k.STRING,
+    "map": k.LIST,
 }
-_BITS = frozenset(
-    {"band", "bor", "bxor", "bnot", "shl", "shr", "bit_set", "bit_clr", "bit_next", "bit_len"}
-    | {"gcd", "sqrt_int", "pow_mod"}
-)
 SCALARS = frozenset({k.INT, k.FLOAT, k.BOOL, k.STRING})
 
 
@@ -118,9 +112,7 @@ class NativeTypes:
             return k.FLOAT if floats else k.INT
         if name in ("min", "max", "abs"):
             return k.FLOAT if k.FLOAT in [self.expr(a) for a in args] else k.INT
-        if name in _BITS:
-            return k.INT
-        return _RESULTS.get(name) or (NATIVE[name].result if name in NATIVE else None) or k.ANY
+        return _RESULTS.get(name) or k.ANY
 
     def _called(self, routine: Routine) -> str:
         if not routine.native:

@@ -20,7 +20,13 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, Items, items_of
+from ...frontend.catalogue.builtins import (
+    BUILTINS,
+    HIGHER_ORDER,
+    Items,
+    has_trait,
+    items_of,
+)
 from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
 from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, VariantCall
@@ -66,20 +72,6 @@ PYTHON_TYPES: Mapping[str, str] = {
     MAP: "dict[str, Value]",
 }
 
-_NATURAL = frozenset(
-    [
-        "len",
-        "now",
-        "now_ms",
-        "bit_test",
-        "bit_len",
-        "gcd",
-        "sqrt_int",
-        "count",
-        "count_by",
-        "str_len",
-    ]
-)
 # Builtins that preserve the item type of a List argument, with their result type otherwise.
 _SHAPED = frozenset({"map", "with", "range", "list", "push", "reduce"})
 _MEMBERS = {"length": NAT, "len": NAT, "size": NAT, "keys": LIST, "values": LIST}
@@ -388,7 +380,7 @@ class TypeInference:
     ) -> str:
         """Return the result type of a builtin, refined by its argument types where possible."""
         kinds = [self.expr(routine, a) for a in args]
-        if name in _NATURAL:
+        if has_trait(name, "natural"):
             return NAT
         if name in _SHAPED or items_of(name, len(args)) is Items.SOME:
             return self._collection_type(routine, name, args, kinds)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import BUILTINS
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
@@ -53,10 +54,12 @@ _OPERATORS = {"band": "&", "bor": "|", "bxor": "^", "shl": "<<", "shr": ">>"}
 
 # The types that each builtin's arguments are converted to; "" means no conversion.
 _TAKES: dict[str, tuple[str, ...]] = {
-    **dict.fromkeys(("band", "bor", "bxor", "shl", "shr", "gcd"), (k.INT, k.INT)),
-    **dict.fromkeys(("bit_set", "bit_clr", "bit_test", "bit_next"), (k.INT, k.INT)),
-    **dict.fromkeys(("bnot", "bit_len", "sqrt_int", "buffer", "buffer_f"), (k.INT,)),
-    "pow_mod": (k.INT,) * 3,
+    **{
+        name: (k.INT,) * builtin.required_args
+        for name, builtin in BUILTINS.items()
+        if builtin.family == "bits"
+    },
+    **dict.fromkeys(("buffer", "buffer_f"), (k.INT,)),
     **dict.fromkeys(("buf_get", "buf_get_f", "nth", "str_at", "hm_get", "hm_has"), ("", k.INT)),
     "buf_set": ("", k.INT, k.INT),
     "buf_set_f": ("", k.INT, k.FLOAT),

@@ -22,7 +22,7 @@ from somart.core.values import scalars
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import Effect, builtins_with
+from ...frontend.catalogue.builtins import Effect, builtins_with, has_trait
 from ...frontend.catalogue.operators import COMPARISONS
 from ...frontend.program import Program, sections
 from ...resolve import resolve
@@ -71,8 +71,6 @@ _DRAWS = 50
 _PARSERS = {**dict.fromkeys(("to_int", "to_float", "decimal"), NUMERALS), "parse_time": INSTANTS}
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
 _INSTANCES = builtins_with(Effect.STATE)
-_AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
-_NORMALIZING = frozenset({"lowercase", "uppercase", "trim"})
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
 
@@ -199,14 +197,14 @@ def _collect_string_hints(node: n.Node, hints: ValueHints) -> None:
     match node:
         case n.Str(value):
             hints.literals.add(value)
-        case n.Call(name) | n.Method(_, name) if name in _NORMALIZING:
+        case n.Call(name) | n.Method(_, name) if has_trait(name, "normalizes"):
             hints.normalizes = True
         case n.Binary(op, n.Int(size), other) | n.Binary(op, other, n.Int(size)):
             if op in COMPARISONS and size <= LENGTH_MAX and (measured := _measured(other)):
                 sizes = (size, size + 1, max(size - 1, 0))
                 hints.lengths.setdefault(measured, []).extend(sizes)
         case n.Call(name, (text, n.Str(part))) | n.Method(text, name, (n.Str(part),)):
-            if name in _AFFIXES and (subject := _subject(text)) is not None:
+            if has_trait(name, "affix") and (subject := _subject(text)) is not None:
                 around = [part + id_ if name == "starts_with" else id_ + part for id_ in IDS[:2]]
                 hints.texts.setdefault(subject, []).extend(around)
         case n.Let(name, n.Call("from_json", (n.Name(text),))):

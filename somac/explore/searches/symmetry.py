@@ -18,31 +18,13 @@ from somart.core.storage.rows import TableEntry
 from somart.core.values import Variant
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import builtins_marked
 from ...frontend.program import Program
 from ...resolve import resolve
 from ..model.input_values import IDS
 from ..model.program_state import ModelWorld, State
 
-_ORDER = frozenset({"keys", "values", "list", "entries", "items", "enumerate", "sort", "sort_by"})
-_POSITIONAL = frozenset(
-    {
-        "first",
-        "last",
-        "nth",
-        "top",
-        "take",
-        "drop",
-        "slice",
-        "bottom",
-        "reverse",
-        "reduce",
-        "index_of",
-    }
-)
-_RANK = frozenset({"min", "max", "min_by", "max_by", "random", "shuffle"})
-_LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
-_WORDS = frozenset({"text_search", "collation_key", "pad_start", "pad_end", "media_type"})
-_ORDERING = _ORDER | _POSITIONAL | _RANK | _LETTERS | _WORDS | {"sha256", "sha512", "uuid"}
+_ORDERING = builtins_marked("orders") | {"keys", "values", "entries", "items", "char_at"}
 """Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")
 _OF_THE_RUNTIME = frozenset(

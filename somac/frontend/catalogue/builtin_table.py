@@ -3,10 +3,11 @@
 An entry is one or more signatures, followed by an indented row of properties:
 
     slice(items: List | String | Bytes, start: Int, end: Int?) -> List | String | Bytes
-        some  EIC late
+        some  EIC-- --- late
 
-`builtin_signatures.py` describes the signatures. The properties are the items, the places, and
-notes.
+`builtin_signatures.py` describes the signatures. The properties are three columns, which every row
+must have, and then notes. The columns are the items, the places and the laws. A `-` promises
+nothing. `tests/runtime/std/test_builtin_rows.py` checks the columns against the runtime.
 
 The items say what the result has of a List that is the first argument:
 
@@ -22,9 +23,19 @@ The places say where the builtin may run besides its handler:
   the same reading.
 * `I`: in an index, which stores scalars and Lists of them.
 * `C`: in the compiler, for a default.
+* `R`: in the lemmas of a rule's proof, which a node checks on its stored rows. An enforced rule is
+  compiled like a handler, and does not need this.
+* `S`: in SQL, on the values of rows, to find the further rows that a request will read.
 
-The notes are the `Effect`s in capitals, and words for the other members of `Builtin`. A new
-builtin is `late`. Two notes replace what would otherwise follow from the signatures:
+The laws hold for all Strings. The prover relies on `T` and `N`, so a wrong one gives false proofs:
+
+* `T`: total. It never fails if it gets a String for each required parameter, and no more.
+* `N`: normalizes. Applied to its own result, it changes nothing.
+* `K`: keeps the text of its only argument, except for case and surrounding white space.
+
+The notes are the `Effect`s in capitals, words for the other members of `Builtin`, and the words of
+`Trait`, which `builtin_traits.py` explains. A new builtin is `late`. Two notes replace what would
+otherwise follow from the signatures:
 
 * `min_args=0`: released versions resolve a call with too few arguments to the builtin.
 * `returns=Any`: the compiler must not rely on the documented result, as it has exceptions.
@@ -33,575 +44,575 @@ builtin is `late`. Two notes replace what would otherwise follow from the signat
 ROWS = """
 [core]
 to_string(value: Any) -> String
-    -     EIC native
+    -     EIC-- --K native borrows prints
 to_int(value: Any) -> Int?
-    -     EIC native
+    -     EIC-S --- native escapes
 to_float(value: Any) -> Float?
-    -     EIC native
+    -     EIC-- --- native escapes
 to_json(value: Any) -> String
-    -     --C
+    -     --C-- --- borrows orders sends serializes
 from_json(text: as String) -> Any
 from_json(text: maybe PlainString | Bytes, type: Type) -> Any
 also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
-    -     --C
+    -     --C-- --- validates
 type_of(value: Any) -> String
-    -     --C
+    -     --C-- --- borrows
 is_type(value: Any, name: as String) -> Bool
-    -     --C min_args=0
+    -     --C-- --- min_args=0
 is_a(value: Any, name: as String) -> Bool
-    -     --C min_args=0
+    -     --C-- --- min_args=0
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
 older decimal(value: maybe Number | PlainString, places: maybe Int?, rounding: maybe PlainString?)
-    -     -IC late
+    -     -IC-- --- late validates
 print(value: Any…) -> Unit
-    -     --- PRINT
+    -     ----- T-- PRINT borrows prints
 next_id() -> Int
-    -     --- NEXT_ID context
+    -     ----- --- NEXT_ID context unique
 
 [numbers]
 abs(number: Number) -> Number
-    -     EIC native returns=Any
+    -     EIC-- --- native returns=Any
 round(number: Number) -> Int
-    -     -IC native
+    -     -IC-- --- native
 floor(number: Number) -> Int
-    -     EIC native
+    -     EIC-- --- native
 ceil(number: Number) -> Int
-    -     EIC native
+    -     EIC-- --- native
 sqrt(number: Int | Float [Decimal]) -> Float
-    -     -IC native
+    -     -IC-- --- native
 log(number: Int | Float [Decimal]) -> Float
-    -     -IC native
+    -     -IC-- --- native
 ln(number: Int | Float [Decimal]) -> Float
-    -     -IC
+    -     -IC-- ---
 log10(number: Int | Float [Decimal]) -> Float
-    -     -IC
+    -     -IC-- ---
 exp(number: Int | Float [Decimal]) -> Float
-    -     -IC native
+    -     -IC-- --- native
 pow(base: Int | Float [Decimal], exponent: Int | Float [Decimal]) -> Float
 also pow(base: Number)
-    -     -IC native min_args=0
+    -     -IC-- --- native min_args=0
 min(a: Number, b: Number) -> Number
 min(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also min(a: Number)
 older min(a: Number | (), b: Number?)
-    -     EIC native returns=Any
+    -     EIC-- --- native returns=Any orders
 max(a: Number, b: Number) -> Number
 max(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also max(a: Number)
 older max(a: Number | (), b: Number?)
-    -     EIC native returns=Any
+    -     EIC-- --- native returns=Any orders
 clamp(number: Number, least: Number, most: Number) -> Number
-    -     EIC min_args=0 returns=Any
+    -     EIC-- --- min_args=0 returns=Any
 idiv(a: Number, b: Number) -> Int
-    -     EIC min_args=0
+    -     EIC-- --- min_args=0
 sum(numbers: List) -> Number
-    -     -IC late returns=Any
+    -     -IC-- --- late returns=Any
 
 [bits]
 band(a: Int, b: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bor(a: Int, b: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bxor(a: Int, b: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bnot(a: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 shl(a: Int, places: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 shr(a: Int, places: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bit_test(a: Int, place: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native natural
 bit_set(a: Int, place: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bit_clr(a: Int, place: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native
 bit_next(a: Int, place: Int) -> Int
-    -     --C native
+    -     --C-- --- native
 bit_len(a: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native natural
 gcd(a: Int, b: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native natural
 sqrt_int(number: Int) -> Int
-    -     -IC native
+    -     -IC-- --- native natural
 pow_mod(base: Int, exponent: Int, modulus: Int) -> Int
-    -     --C native
+    -     --C-- --- native
 
 [strings]
 len(value: List | Map | String | Bytes) -> Int
-    -     EIC native
+    -     EICR- --- native borrows natural one-way orders passes-files
 concat(a: as Text, b: as Text) -> String
 also concat(a: Any)
-    -     EIC min_args=0 returns=Any
+    -     EICR- --- min_args=0 returns=Any copies-fields joins leads prints
 split(text: String, separator: String) -> List
-    -     EIC min_args=0
+    -     EIC-- --- min_args=0 searches splits
 replace(text: String, old: String, new: String) -> String
-    -     -IC min_args=0
+    -     -IC-- --- min_args=0 joins leads searches
 contains(where: List | Map | String | Bytes, what: as Data) -> Bool
-    -     EIC min_args=0
+    -     EIC-- T-- min_args=0 affix borrows searches
 starts_with(text: String, start: String) -> Bool
-    -     EIC min_args=0
+    -     EICR- T-- min_args=0 affix searches
 ends_with(text: String, end: String) -> Bool
-    -     EIC min_args=0
+    -     EICR- T-- min_args=0 affix searches
 lowercase(text: String) -> String
-    -     EIC
+    -     EICRS TNK
 uppercase(text: String) -> String
-    -     EIC
+    -     EICRS TNK
 trim(text: String) -> String
-    -     EIC
+    -     EIC-- TNK
 pad_start(text: String | Int, width: Int, fill: String = " ") -> String
-    -     -IC late
+    -     -IC-- --- late joins leads orders
 pad_end(text: String | Int, width: Int, fill: String = " ") -> String
-    -     -IC late
+    -     -IC-- --- late joins leads orders
 index_of(where: List | Map | String | Bytes, what: as Data) -> Int
-    -     EIC min_args=0
+    -     EIC-- T-- min_args=0 borrows orders searches
 substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
-    -     EIC min_args=0 returns=Any
+    -     EIC-- --- min_args=0 returns=Any orders
 join(items: List, separator: as String = "") -> String
 also join(left: List, right: Any, key: as String)
-    -     -IC min_args=0 returns=Any
+    -     -IC-- --- min_args=0 returns=Any borrows joins orders
 escape_html(text: maybe String) -> String
-    -     --C min_args=0
+    -     --C-- --- min_args=0 escapes
 str_len(text: String) -> Int
-    -     --C native
+    -     --C-- --- native natural superseded
 str_at(text: maybe String, index: maybe Int) -> Int
-    -     --C native
+    -     --C-- --- native superseded
 str_eq(a: maybe String, b: maybe String) -> Bool
-    -     --C native
+    -     --C-- --- native superseded
 
 [regular expressions]
 regex_test(text: String, pattern: String) -> Bool
-    -     EIC late
+    -     EIC-- --- late
 regex_find(text: String, pattern: String) -> List?
-    -     EIC late returns=Any
+    -     EIC-- --- late returns=Any
 regex_find_all(text: String, pattern: String) -> List
-    -     EIC late
+    -     EIC-- --- late splits
 regex_split(text: String, pattern: String) -> List
-    -     EIC late
+    -     EIC-- --- late splits
 regex_replace(text: String, pattern: String, new: String) -> String
-    -     -IC late
+    -     -IC-- --- late
 regex_count(text: String, pattern: String) -> Int
-    -     -IC late
+    -     -IC-- --- late
 regex_match(text: String, pattern: String) -> Int
-    -     -IC late
+    -     -IC-- --- late
 
 [formatting]
 format_number(number: Number, places: maybe Int, options: maybe String | Map?) -> String
-    -     -IC late
+    -     -IC-- --- late
 normalize(text: String, form: maybe PlainString? = "NFC") -> String
-    -     EIC late
+    -     EIC-- --- late
 collation_key(text: String) -> String
-    -     EIC late
+    -     EIC-- --- late orders
 
 [lists]
 list(item: Any…) -> List
-    -     --C
+    -     --C-- --- fresh orders passes-files
 push(items: List, item: Any…) -> List
 also push()
-    -     -IC
+    -     -IC-- --- copies-fields fresh passes-files updates
 nth(items: List, index: Int) -> Any
-    one   EIC native min_args=0
+    one   EIC-- --- native min_args=0 borrows leads orders passes-files
 range(start: Int, end: Int) -> List
-    -     --C native min_args=0
+    -     --C-- --- native min_args=0 fresh
 reverse(items: List) -> List
 older reverse(items: List [String | Bytes])
-    some  EIC
+    some  EIC-- --- borrows orders passes-files updates
 sort(items: List, order: PlainString = "asc") -> List
-    some  -IC
+    some  -IC-- --- borrows orders prints sorts updates
 flatten(items: List) -> List
-    -     -IC
+    -     -IC-- --- rearranges
 zip(left: List, right: List) -> List
-    each  --C min_args=0
+    each  --C-- --- min_args=0
 enumerate(items: List) -> List
-    each  --C
+    each  --C-- --- orders rearranges
 distinct(items: List) -> List
 distinct(rows: List, field: as String) -> List
-    some* EIC
+    some* EIC-- ---
 top(items: List, most: Int) -> List
-    some  -IC min_args=0 returns=Any
+    some  -IC-- --- min_args=0 returns=Any orders
 bottom(items: List, most: Int) -> List
-    some  -IC min_args=0 returns=Any
+    some  -IC-- --- min_args=0 returns=Any orders
 take(items: List, most: Int) -> List
-    some  EIC late min_args=0 returns=Any
+    some  EIC-- --- late min_args=0 returns=Any orders passes-files
 drop(items: List, count: Int) -> List
-    some  EIC late min_args=0
+    some  EIC-- --- late min_args=0 orders passes-files
 slice(items: List | String | Bytes, start: Int, end: Int?) -> List | String | Bytes
-    some  EIC late min_args=0 returns=Any
+    some  EIC-- --- late min_args=0 returns=Any leads orders searches
 first(items: List) -> Any
-    one   EIC late
+    one   EIC-- --- late orders passes-files
 last(items: List) -> Any
-    one   EIC late
+    one   EIC-- --- late orders passes-files
 
 [maps]
 map(items: List, change: maybe Lambda) -> List
 also map(key: Any…, value: Any…)
-    each  --C native returns=Any
+    each  --C-- --- native returns=Any borrows fresh passes-files
 with(entries: Map, key: as Key…, value: Any…) -> Map
-    -     --C min_args=0
+    -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
 without(entries: Map, key: as Key | List<Key>…) -> Map
-    -     --C min_args=0
+    -     --C-- --- min_args=0 copies-fields passes-files updates
 merge(a: Map | (), b: Map | ()) -> Map
-    -     --C min_args=0 returns=Any
+    -     --C-- --- min_args=0 returns=Any copies-fields passes-files updates
 
 [queries]
 filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: as Data) -> List
 filter_by(rows: List, field: FieldName, value: as Data) -> List
-    some  --C min_args=0
+    some  --C-- --- min_args=0
 sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
         more: Any…) -> List
-    some  --C min_args=0
+    some  --C-- --- min_args=0 orders sorts updates
 text_search(rows: List, query: PlainString | (), field: FieldName | Lambda,
             more: FieldName | Lambda…) -> List
-    some  --C late
+    some  --C-- --- late orders
 group_by(rows: List, key: FieldName | Lambda) -> Map
-    each  --C min_args=0
+    each  --C-- --- min_args=0 borrows rearranges
 agg(rows: List, key: FieldName | Lambda, measure: maybe PlainString | Lambda,
     more: maybe PlainString | Lambda…) -> List
-    each  --C min_args=0
+    each  --C-- --- min_args=0
 sum_by(rows: List, key: FieldName | Lambda) -> Number
-    -     --C min_args=0 returns=Any
+    -     --C-- --- min_args=0 returns=Any borrows passes-files
 avg_by(rows: List, key: FieldName | Lambda) -> Number?
-    -     --C min_args=0 returns=Any
+    -     --C-- --- min_args=0 returns=Any borrows
 min_by(rows: List, key: FieldName | Lambda) -> Map?
-    one   --C min_args=0 returns=Any
+    one   --C-- --- min_args=0 returns=Any orders passes-files sorts
 max_by(rows: List, key: FieldName | Lambda) -> Map?
-    one   --C min_args=0 returns=Any
+    one   --C-- --- min_args=0 returns=Any orders passes-files sorts
 count_by(rows: List, field: FieldName, value: as Data) -> Int
-    -     --C min_args=0
+    -     --C-- --- min_args=0 borrows natural
 pluck(rows: List, field: FieldName) -> List
-    each  --C min_args=0
+    each  --C-- --- min_args=0
 select(rows: List, field: FieldName, more: as FieldName…) -> List
-    each  --C min_args=0
+    each  --C-- --- min_args=0 copies-fields
 inner_join(left: List, right: List, key: as FieldName) -> List
-    -     --C min_args=0
+    -     --C-- --- min_args=0 copies-fields
 left_join(left: List, right: List, key: as FieldName) -> List
-    -     --C min_args=0
+    -     --C-- --- min_args=0 copies-fields
 
 [time]
 format_date(seconds: Number) -> String
 also format_date()
-    -     -IC
+    -     -IC-- ---
 format_time(time: Int | Date | DateTime [Number], zone: PlainString?, format: String?) -> String
-    -     -IC late
+    -     -IC-- --- late milliseconds
 parse_time(text: PlainString | Date | DateTime, zone: PlainString?, format: String?) -> Int
-    -     E-C late
+    -     E-C-- --- late validates
 now() -> Int
-    -     E-- CLOCK
+    -     E---- T-- CLOCK natural
 now_ms() -> Int
-    -     --- CLOCK
+    -     ----- T-- CLOCK natural
 today() -> Date
-    -     E-- CLOCK
+    -     E---- T-- CLOCK
 sleep(milliseconds: Number) -> Unit
 also sleep()
-    -     --- SLEEP async
+    -     ----- --- SLEEP async
 
 [dates]
 date(year: Int [String], month: maybe Int, day: maybe Int) -> Date
 date(time: Time, zone: maybe PlainString?) -> Date
-    -     EIC late
+    -     EIC-- --- late milliseconds validates
 datetime(time: Time, zone: maybe PlainString?) -> DateTime
-    -     EIC late
+    -     EIC-- --- late milliseconds validates
 date_parts(time: Time, zone: maybe PlainString?) -> Map
-    -     -IC late
+    -     -IC-- --- late milliseconds
 add_days(time: Time, days: Int, zone: String?) -> Date | DateTime
-    -     EIC late returns=String
+    -     EIC-- --- late returns=String
 add_months(time: Time, months: Int, zone: String?) -> Date | DateTime
-    -     EIC late returns=String
+    -     EIC-- --- late returns=String
 days_between(start: Time, end: Time, zone: PlainString?) -> Int
-    -     -IC late
+    -     -IC-- --- late
 utc_now() -> DateTime
-    -     --- CLOCK late
+    -     ----- T-- CLOCK late
 
 [encodings]
 sha256(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC late
+    -     EIC-- --- late one-way orders prints
 sha512(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC late
+    -     EIC-- --- late one-way orders
 sha1(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC late
+    -     EIC-- --- late orders
 md5(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC late
+    -     EIC-- --- late orders prints
 hmac(key: String | Bytes, text: String | Bytes, algorithm: PlainString?,
      encoding: PlainString?) -> String
-    -     --C late
+    -     --C-- --- late one-way orders
 base64_encode(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC late
+    -     EIC-- --- late
 base64_decode(text: PlainString) -> String
-    -     E-C late
+    -     E-C-- --- late
 bytes(text: String | Bytes, encoding: PlainString?) -> Bytes
-    -     --C late returns=Any
+    -     --C-- --- late returns=Any
 from_csv(source: maybe String | Bytes | Upload, row_or_options: maybe Type | Map | PlainString?,
          options: maybe Map | PlainString?) -> List
-    -     --C late
+    -     --C-- --- late validates
 to_csv(rows: List<Map | String>, separator: maybe PlainString?) -> String
-    -     --C late
+    -     --C-- --- late sends serializes
 url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> String
-    -     EIC late
+    -     EIC-- --- late sends
 url_decode(text: String) -> String
-    -     EIC late
+    -     EIC-- --- late leads
 to_uuid(text: String) -> UUID?
-    -     E-C late
+    -     E-C-- --- late
 
 [text in bulk]
 word_count(texts: maybe String | List<String | Map>) -> Map
-    -     --C rare min_args=0
+    -     --C-- --- rare min_args=0
 par_word_count(texts: maybe List<String | Map>) -> Map
-    -     --C min_args=0
+    -     --C-- --- min_args=0
 
 [responses]
 response(status: Int, body: as Data?, header: as String…, value: as Text | List?…) -> Response
 also response()
-    -     --C
+    -     --C-- --- serializes
 html(page: as Text) -> Response
 html(status: maybe Int | PlainString, page: as String) -> Response
 also html()
-    -     --C
+    -     --C-- --- escapes
 redirect(address: String = "/", fallback_or_status: as String | Int?, status: Int = 302) -> Response
-    -     --C
+    -     --C-- ---
 sse(event: as Text…) -> Response
-    -     --C
+    -     --C-- ---
 markup(page: as String) -> Any
-    -     --C late
+    -     --C-- --- late escapes
 stream_csv(rows: List<Map | String>, filename: String?) -> Response
-    -     --- ENVIRONMENT late
+    -     ----- --- ENVIRONMENT late serializes
 stream_jsonl(rows: List, filename: String?) -> Response
-    -     --- ENVIRONMENT late
+    -     ----- --- ENVIRONMENT late serializes
 send_file(file: maybe File) -> Response
-    -     --- ENVIRONMENT late
+    -     ----- --- ENVIRONMENT late passes-files
 file_info(file: maybe File | ()) -> Map?
-    -     --C late returns=Any
+    -     --C-- --- late returns=Any passes-files
 media_type(name: String) -> String
-    -     --C late
+    -     --C-- --- late orders
 join_files(parts: List<Map>) -> Map
-    -     --- WORKER async late
+    -     ----- --- WORKER async late
 
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
-    -     --- late
+    -     ----- --- late
 bind_form(form: Map, row: Map | ()) -> Map
-    -     --- late
+    -     ----- --- late
 error_code(field: Map) -> String?
-    -     --C late
+    -     --C-- --- late
 with_error(form: Map, message: String, field: as Map?) -> Map
-    -     --C late
+    -     --C-- --- late
 
 [templates]
 render(template: maybe String, key: as Text…, value: as Data…) -> String
-    -     --C rare min_args=0
+    -     --C-- --- rare min_args=0 joins
 render_each(rows: maybe List<Map | String>, template: maybe String) -> String
-    -     --C min_args=0
+    -     --C-- --- min_args=0 joins
 load_template(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     --- READ_FILE rare min_args=0
+    -     ----- --- READ_FILE rare min_args=0
 load(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     --- READ_FILE rare min_args=0
+    -     ----- --- READ_FILE rare min_args=0
 include(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     --- READ_FILE rare min_args=0
+    -     ----- --- READ_FILE rare min_args=0
 
 [randomness]
 random() -> Float
 random(end: Int) -> Int
 random(start: Int, end: Int) -> Int
 older random(start: Number?, end: Number?)
-    -     --- RANDOM native returns=Int|Float
+    -     ----- --- RANDOM native returns=Int|Float orders
 shuffle(items: List) -> List
-    -     --- RANDOM late
+    -     ----- --- RANDOM late orders rearranges
 uuid() -> UUID
-    -     --- RANDOM late
+    -     ----- T-- RANDOM late orders unique
 
 [surroundings]
 env(name: String) -> String?
-    -     --- ENVIRONMENT late returns=Any
+    -     ----- --- ENVIRONMENT late returns=Any
 
 [files]
 read_file(path: String, encoding: maybe PlainString?) -> Any
-    -     --- READ_FILE native min_args=0
+    -     ----- --- READ_FILE native min_args=0
 read_csv(path: String, options: maybe Map | PlainString?) -> List
 read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
-    -     --- READ_FILE min_args=0 returns=Any
+    -     ----- --- READ_FILE min_args=0 returns=Any
 write_file(path: String, content: as Data) -> Bool
-    -     --- WRITE_FILE min_args=0 returns=Any
+    -     ----- --- WRITE_FILE min_args=0 returns=Any
 write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
-    -     --- WRITE_FILE min_args=0 returns=Any
+    -     ----- --- WRITE_FILE min_args=0 returns=Any sends serializes
 read_files(folder: maybe String, most: maybe Int) -> List
-    -     --- READ_FILE min_args=0
+    -     ----- --- READ_FILE min_args=0
 par_read_files(folder: maybe String, most: maybe Int) -> List
-    -     --- READ_FILE min_args=0
+    -     ----- --- READ_FILE min_args=0
 
 [state machines]
 transition(id: Id, state: PlainString | Variant [Number]) -> Map
-    -     --- TRANSITION context min_args=0
+    -     ----- --- TRANSITION context min_args=0
 get_status(id: Id, machine: as Machine?) -> String
-    -     --- READ_STATE context min_args=0
+    -     ----- --- READ_STATE context min_args=0
 valid_transitions(id: Id, machine: as Machine?) -> List
-    -     --- READ_STATE context min_args=0
+    -     ----- --- READ_STATE context min_args=0
 forget(id: Id, machine: as Machine?) -> Bool
-    -     --- FORGET context late
+    -     ----- --- FORGET context late
 hand_over(id: Id, workflow: String, user: maybe String, roles: maybe List<String> | String? = [],
           claims: maybe Map? = {}) -> Bool
-    -     --- ENQUEUE async late
+    -     ----- --- ENQUEUE async late
 
 [events]
 publish(name: as Text, data: as Data) -> Unit
-    -     --- PUBLISH context min_args=0
+    -     ----- --- PUBLISH context min_args=0 sends serializes
 delegate(cell: maybe PlainString | Variant, handler: maybe PlainString,
          argument: Any…) -> Any
-    -     --- DELEGATE context min_args=0
+    -     ----- --- DELEGATE context min_args=0
 link(address: maybe PlainString) -> Map
-    -     --- NETWORK async no-pipe rare min_args=0
+    -     ----- --- NETWORK async no-pipe rare min_args=0
 ws_connect(url: maybe String) -> Map
-    -     --- NETWORK async min_args=0
+    -     ----- --- NETWORK async min_args=0
 subscribe(url: maybe String) -> Map
-    -     --- NETWORK SUBSCRIBE async no-pipe rare min_args=0
+    -     ----- --- NETWORK SUBSCRIBE async no-pipe rare min_args=0
 ws_send(message: as Data) -> Unit
 also ws_send()
-    -     --- NETWORK SEND async no-pipe
+    -     ----- --- NETWORK SEND async no-pipe sends
 
 [background jobs]
 job_status(key: as Data) -> Map?
-    -     --- READ_JOBS context late returns=Any
+    -     ----- --- READ_JOBS context late returns=Any
 progress(stream: as Key, value: as Data) -> Unit
-    -     --- WRITE_STREAM context late
+    -     ----- --- WRITE_STREAM context late sends serializes
 sse_progress(stream: as Key) -> Response
-    -     --- READ_STREAM context late
+    -     ----- --- READ_STREAM context late
 call_key() -> String?
-    -     --- ENVIRONMENT late returns=Any
+    -     ----- --- ENVIRONMENT late returns=Any
 
 [HTTP client]
 http_get(url: String, options: as Map?) -> Any
-    -     --- NETWORK async min_args=0
+    -     ----- --- NETWORK async min_args=0 superseded
 http_post(url: String, body: as Data) -> Any
-    -     --- NETWORK SEND async min_args=0
+    -     ----- --- NETWORK SEND async min_args=0 sends serializes superseded
 http_request(method: PlainString, url: String, options: maybe Map?) -> Map
-    -     --- NETWORK SEND async late
+    -     ----- --- NETWORK SEND async late sends
 
 [authentication]
 sign_in(user: String [Number | Variant], roles: maybe List<String> | String? = [],
         claims: maybe Map = {}) -> Unit
-    -     --- SIGN_IN late
+    -     ----- --- SIGN_IN late
 sign_out() -> Unit
 sign_out(user: maybe String) -> Unit
-    -     --- SIGN_OUT late
+    -     ----- --- SIGN_OUT late
 reset_rate_limit(owner: PlainString, keys: Map) -> Unit
-    -     --- RESET_LIMIT async late
+    -     ----- --- RESET_LIMIT async late
 issue_token(user: maybe String, roles: maybe List<String> | String? = [],
             claims: maybe Map = {}) -> String
-    -     --- CLOCK ENVIRONMENT late
+    -     ----- --- CLOCK ENVIRONMENT late sends
 hash_password(password: String) -> String
-    -     --- RANDOM WORKER async late
+    -     ----- --- RANDOM WORKER async late one-way
 check_password(password: String, hash: maybe PlainString | ()) -> Bool
-    -     --- WORKER async late
+    -     ----- --- WORKER async late one-way
 
 [higher order]
 filter(items: List, test: maybe Lambda) -> List
-    some  --- lambda native min_args=0
+    some  ----- --- lambda native min_args=0 borrows fresh passes-files
 find(items: List, test: maybe Lambda) -> Any
-    one   --- lambda min_args=0
+    one   ----- --- lambda min_args=0 borrows passes-files
 any(items: List, test: maybe Lambda) -> Bool
-    -     --- lambda min_args=0
+    -     ----- --- lambda min_args=0 borrows passes-files
 all(items: List, test: maybe Lambda) -> Bool
-    -     --- lambda min_args=0
+    -     ----- --- lambda min_args=0 borrows passes-files
 count(items: List, test: maybe Lambda) -> Int
-    -     --- lambda min_args=0
+    -     ----- --- lambda min_args=0 borrows natural passes-files
 reduce(items: List, start: Any, step: maybe Lambda) -> Any
-    -     --- lambda native min_args=0
+    -     ----- --- lambda native min_args=0 borrows orders passes-files
 """
 
 ROUND_PLACES_ROW = """
 round(number: Number, places: Int) -> Number
-    -     -IC returns=Int|Float|Decimal
+    -     -IC-- --- returns=Int|Float|Decimal
 """
 
 FURTHER_FORM_ROWS = """
 [core]
 to_int(text: PlainString, base: Int) -> Int?
-    -     E-C
+    -     E-C-- ---
 
 [numbers]
 min(items: List) -> Any
-    one   E-C
+    one   E-C-- ---
 max(items: List) -> Any
-    one   E-C
+    one   E-C-- ---
 
 [strings]
 split(text: String, separator: String, limit: Int) -> List
-    -     E-C
+    -     E-C-- ---
 """
 
 REDIRECT_WITHOUT_FALLBACK_ROW = """
 redirect(address: String = "/") -> Response
-    -     --C
+    -     --C-- ---
 """
 
 TEST_ROWS = """
 [tests]
 stub(target: maybe PlainString, result: Any…) -> Unit
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 passthrough(target: maybe PlainString) -> Unit
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 calls(target: maybe PlainString) -> List
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 failure(message: as String) -> Any
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 as_user(user: maybe String | (), roles: maybe List<String>?, claims: maybe Map?) -> Unit
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 send_request(method: maybe PlainString, path: maybe PlainString, options: maybe Map?) -> Any
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT sends
 advance_clock(milliseconds: maybe Int) -> Unit
-    -     --- ENVIRONMENT
+    -     ----- --- ENVIRONMENT
 """
 
 NATIVE_ROWS = """
 [native]
 sin(angle: Float) -> Float
-    -     ---
+    -     ----- ---
 cos(angle: Float) -> Float
-    -     ---
+    -     ----- ---
 buffer(size: Int) -> Buffer
-    -     --- returns=Any
+    -     ----- --- returns=Any
 buffer_f(size: Int) -> Buffer
-    -     --- returns=Any
+    -     ----- --- returns=Any
 buf_get(buffer: Buffer, index: Int) -> Int
-    -     ---
+    -     ----- ---
 buf_set(buffer: Buffer, index: Int, value: Int) -> Unit
-    -     ---
+    -     ----- ---
 buf_get_f(buffer: Buffer, index: Int) -> Float
-    -     ---
+    -     ----- ---
 buf_set_f(buffer: Buffer, index: Int, value: Float) -> Unit
-    -     ---
+    -     ----- ---
 hashmap() -> HashMap
-    -     --- returns=Any
+    -     ----- --- returns=Any
 hm_get(table: HashMap, key: Int) -> Int
-    -     ---
+    -     ----- ---
 hm_set(table: HashMap, key: Int, value: Int) -> Unit
-    -     ---
+    -     ----- ---
 hm_inc(table: HashMap, key: Int) -> Unit
-    -     ---
+    -     ----- ---
 hm_has(table: HashMap, key: Int) -> Int
-    -     ---
+    -     ----- --- natural
 hm_len(table: HashMap) -> Int
-    -     ---
+    -     ----- --- natural
 strbuf(capacity: Int) -> StringBuffer
-    -     --- min_args=0 returns=Any
+    -     ----- --- min_args=0 returns=Any
 sb_push(buffer: StringBuffer, text: String) -> Unit
-    -     ---
+    -     ----- ---
 sb_push_int(buffer: StringBuffer, number: Int) -> Unit
-    -     ---
+    -     ----- ---
 sb_push_char(buffer: StringBuffer, code: Int) -> Unit
-    -     ---
+    -     ----- ---
 sb_len(buffer: StringBuffer) -> Int
-    -     ---
+    -     ----- --- natural
 sb_finish(buffer: StringBuffer) -> String
-    -     ---
+    -     ----- ---
 regex_count(text: String, pattern: String) -> Int
-    -     ---
+    -     ----- --- natural
 regex_match(text: String, pattern: String) -> Int
-    -     ---
+    -     ----- --- natural
 regex_replace(text: String, pattern: String, new: String) -> String
-    -     ---
+    -     ----- ---
 read_stdin() -> String
-    -     --- READ_FILE
+    -     ----- --- READ_FILE
 write_str(text: String) -> Unit
-    -     --- PRINT
+    -     ----- --- PRINT
 fold(items: List, start: Int, step: Lambda) -> Int
-    -     --- min_args=0 returns=Any
+    -     ----- --- min_args=0 returns=Any
 """

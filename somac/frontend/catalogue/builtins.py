@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from enum import Enum, Flag
-from typing import Any
+from typing import Any, get_args
 
 from somart.core.base.editions import Behaviours
 from somart.core.values.scalars import FORMATS
@@ -25,6 +25,7 @@ from .builtin_table import (
     ROWS,
     TEST_ROWS,
 )
+from .builtin_traits import Trait
 
 MODEL_CALLS = "model calls"
 LINEAR_ALGEBRA = "linear algebra and risk functions"
@@ -129,6 +130,15 @@ class Builtin(Frozen):
     runs_early: bool = False
     runs_in_index: bool = False
     runs_in_compiler: bool = False
+    runs_in_lemma: bool = False
+    runs_in_sql: bool = False
+    traits: tuple[Trait, ...] = ()
+
+    @property
+    def never_fails(self) -> bool:
+        """Whether it is total, and has no parameter that could get a value of the wrong type."""
+        parameters = (parameter for form in self.signatures for parameter in form.parameters)
+        return "total" in self.traits and all(parameter.is_any for parameter in parameters)
 
     @property
     def required_args(self) -> int:
@@ -178,7 +188,10 @@ ROW_STREAMS = ("stream_csv", "stream_jsonl")
 """The builtins whose response runs a query while it is sent."""
 
 _BASIC_TYPES = frozenset({"Int", "Float", "String", "Bool", "List", "Map", "Unit"})
-_PLACES = re.compile("[E-][I-][C-]")
+_PLACES = re.compile("[E-][I-][C-][R-][S-]")
+_LAWS = re.compile("[T-][N-][K-]")
+_LAW_TRAITS: dict[str, Trait] = {"T": "total", "N": "normalizes", "K": "keeps"}
+_TRAITS: dict[str, Trait] = {trait: trait for trait in get_args(Trait)}
 _CONTINUED_SIGNATURE = re.compile(r",\n +")
 _ENTRY = re.compile(r"(?:\w.*\n)+ .*")
 
@@ -202,12 +215,15 @@ def parse_row(entry: str, family: str) -> Builtin:
     """Return the builtin of an entry of the table. Raises ValueError if a part is missing."""
     *lines, properties = entry.strip().splitlines()
     signatures = tuple(map(parse_signature, lines))
-    items, places, *notes = properties.split()
+    items, places, laws, *notes = properties.split()
     if not signatures:
         raise ValueError(f"the row `{properties}` has no signature")
     name = signatures[0].name
     if not _PLACES.fullmatch(places):
         raise ValueError(f"the row of `{name}` does not say where it may run")
+    if not _LAWS.fullmatch(laws):
+        raise ValueError(f"the row of `{name}` does not say which laws it obeys")
+    traits = [_LAW_TRAITS[letter] for letter in laws if letter != "-"]
     min_args = min(signature.required_args for signature in signatures)
     returns = signatures[0].result.replace("Response", "Map")
     effects, members = Effect.NONE, dict[str, Any]()
@@ -225,6 +241,8 @@ def parse_row(entry: str, family: str) -> Builtin:
                 members["lambda_only"] = True
             case ["no-pipe"]:
                 members["pipe"] = False
+            case [word] if word in _TRAITS:
+                traits.append(_TRAITS[word])
             case _:
                 effects |= Effect[note]
     return Builtin(
@@ -239,6 +257,9 @@ def parse_row(entry: str, family: str) -> Builtin:
         runs_early="E" in places,
         runs_in_index="I" in places,
         runs_in_compiler="C" in places,
+        runs_in_lemma="R" in places,
+        runs_in_sql="S" in places,
+        traits=tuple(traits),
         **members,
     )
 
@@ -340,7 +361,23 @@ def builtins_with(effects: Effect) -> frozenset[str]:
     return frozenset(name for name, builtin in BUILTINS.items() if builtin.effects & effects)
 
 
+def has_trait(name: str, trait: Trait) -> bool:
+    """Return whether `name` is that of a builtin with a trait."""
+    builtin = BUILTINS.get(name) or IN_TESTS.get(name)
+    return builtin is not None and trait in builtin.traits
+
+
+def builtins_marked(trait: Trait) -> frozenset[str]:
+    """Return the names of the builtins that have a trait, including those of tests."""
+    return frozenset(name for name, row in (BUILTINS | IN_TESTS).items() if trait in row.traits)
+
+
 PROGRESS = builtins_with(Effect.STREAM)
+RESPONSE_BUILDERS = frozenset(
+    name
+    for name, builtin in BUILTINS.items()
+    if builtin.supported and builtin.signatures[0].result == "Response"
+)
 
 
 _SUGGESTIONS = """

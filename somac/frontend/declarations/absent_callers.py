@@ -14,6 +14,7 @@ from enum import Enum, auto
 
 from .. import nodes as n
 from ..ast_walk import N, bound_names, children, rewrite, walk
+from ..catalogue.builtins import has_trait
 from ..program import Program, handlers_of, sections
 
 COPY = "_for_policy_"
@@ -212,7 +213,7 @@ class _Body:
     def _optional_parts(self, node: n.Node) -> list[n.Expr]:
         """Return the parts of a value that come from the caller, and may be absent."""
         name, args = self.call_at(node)
-        if name in ("to_string", "lowercase", "uppercase", "trim", "map", "list"):
+        if has_trait(name, "keeps") or name in ("map", "list"):
             return [part for arg in args for part in self._optional_parts(arg)]
         if isinstance(node, n.Str | n.Hole | n.ListLit | n.Record):
             return [part for child in children(node) for part in self._optional_parts(child)]

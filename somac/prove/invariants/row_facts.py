@@ -12,6 +12,7 @@ from itertools import islice, product
 from typing import NamedTuple
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import BUILTINS
 from ...resolve.code.jobs import is_outside
 from ..limits import SPELLINGS
 from ..memory_model import values as v
@@ -35,6 +36,12 @@ from .queries import Fact
 Meanings = dict[Term, list[Term]]
 """For terms of a step, the parts of the row at `KEY` that hold them."""
 
+_SPELLING = [
+    name
+    for name, builtin in BUILTINS.items()
+    if builtin.runs_in_lemma and builtin.signatures[0].result == "String"
+]
+"""The builtins with which a lemma can compute a key."""
 _MAKES_TIME = ("datetime", "add_time", "add_days", "add_months")
 
 
@@ -392,7 +399,7 @@ def _spellings(key: Term, meanings: Mapping[Term, list[Term]]) -> list[Term]:
     found = [one for one in meanings.get(key, ()) if one.sort == key.sort]
     if key.op == "ite":
         found += (x for leaf in leaves(key, through=("ite",)) for x in _spellings(leaf, meanings))
-    elif key.op == "text" or t.is_call(key, "concat", "tuple", "lowercase", "uppercase"):
+    elif key.op == "text" or t.is_call(key, "tuple", *_SPELLING):
         options = product(*(_spellings(arg, meanings) for arg in key.args))
         found += (t.rebuild(key, args) for args in islice(options, SPELLINGS))
     return list(dict.fromkeys(found))

@@ -8,6 +8,9 @@ from fractions import Fraction
 from functools import partial
 from itertools import combinations
 
+from somart.core.model.index_spec import CASE_CHANGES
+
+from ...frontend.catalogue.builtins import builtins_marked
 from ..limits import PRODUCT_TERMS, RELATED_ROUNDINGS
 from ..memory_model.state import HAS
 from ..memory_model.tables import Table
@@ -96,7 +99,7 @@ def _is_uuid(term: Term) -> bool:
 
 def _is_reformatted_uuid(term: Term) -> bool:
     """Return whether a String has all digits of a new UUID, in another case or without hyphens."""
-    keeps_digits = t.is_call(term, "uppercase", "lowercase") or (
+    keeps_digits = t.is_call(term, *CASE_CHANGES) or (
         t.is_call(term, "replace") and term.args[1:] == (t.string("-"), t.EMPTY)
     )
     if not keeps_digits or term.sort != "String" or not term.args:
@@ -298,7 +301,7 @@ _OF_FUNCTIONS: dict[str, Callable[..., Iterator[Term]]] = {
     "surplus": surplus_axioms,
     "fits_key": _fits_key,
     **{f"round {rounding}": partial(_rounded, rounding) for rounding in ROUNDINGS},
-    **dict.fromkeys(("lowercase", "uppercase", "trim"), _idempotent),
+    **dict.fromkeys(builtins_marked("normalizes"), _idempotent),
     **dict.fromkeys(("datetime", "parse_time", "add_time", "add_days", "add_months"), _time),
 }
 _DIVISION_ERROR = t.number(Fraction(1, 10**9))  # A tighter bound only slows the solver.

@@ -135,7 +135,7 @@ class Builtins:
         if builtin.name == "slice" and args and tuple(args[0].cases) in ((STRING,), (LIST,)):
             types = tuple(args[0].cases)
         if builtin.effects:
-            self._run.may_fail(t.FALSE if builtin.name in _NEVER_FAIL else used)
+            self._run.may_fail(t.FALSE if builtin.never_fails else used)
             return self._run.unknown(types)
         kinds = [INT if arg.may_be(INT) else STRING for arg in args]
         if any(set(x.cases) - {UNIT} != {kind} for x, kind in zip(args, kinds, strict=True)):
@@ -398,6 +398,5 @@ class Builtins:
 _TO_INT = {"round": "half_up", "floor": "floor", "ceil": "ceil", "to_int": "down"}
 _PLAIN_NUMBER = r"-?[0-9]{1,30}(\.[0-9]{1,30})?"
 _STORING = frozenset({"list", "push", "with"})
-_NEVER_FAIL = frozenset({"now", "now_ms", "today", "utc_now", "print", "uuid"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""

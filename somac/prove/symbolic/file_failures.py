@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.program import Program
 from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
 from ...resolve.code.bodies import Body
@@ -12,13 +13,6 @@ from ...typecheck.model import Type
 from ..memory_model.context import Context
 from ..memory_model.tables import Table
 from ..memory_model.type_paths import reachable_types
-from .list_queries import QUERIES
-
-_PASS_FILES_ON = QUERIES | {
-    *("list", "push", "with", "without", "merge", "len", "first", "last", "nth"),
-    *("take", "drop", "reverse", "sum_by", "min_by", "max_by", "send_file", "file_info"),
-}
-"""The builtins that never need the content of a file in their arguments."""
 
 
 def may_need_content(context: Context, body: Body, node: n.Node) -> bool:
@@ -31,7 +25,7 @@ def may_need_content(context: Context, body: Body, node: n.Node) -> bool:
         operands = [part.expr for part in parts if not isinstance(part, str) and part.expr]
     else:
         target = resolution.call(body, node)
-        is_safe = not isinstance(target, BuiltinCall) or node.name in _PASS_FILES_ON
+        is_safe = not isinstance(target, BuiltinCall) or has_trait(node.name, "passes-files")
         operands = [] if is_safe or node.span in program.generated_spans else list(node.args)
     return any(_may_hold_file(program, infer(program).of(operand)) for operand in operands)
 

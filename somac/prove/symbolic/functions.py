@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...frontend.catalogue.builtins import BUILTINS, has_trait
 from ..memory_model import values as v
 from ..smt import terms as t
 from ..smt.terms import Path, Sort, Symbol, Term
 from .execution import Execution
 
 ROUNDINGS = ("half_up", "half_even", "half_down", "up", "down", "ceil", "floor")
-
-_TOTAL = dict.fromkeys(("lowercase", "uppercase", "trim"), 1)
-_TOTAL |= dict.fromkeys(("starts_with", "ends_with", "contains", "index_of"), 2)
-"""The builtins that never fail, given this number of Strings."""
 
 
 def applied(run: Execution, name: str, args: Sequence[Term], types: v.Types) -> v.Value:
@@ -23,9 +20,10 @@ def applied(run: Execution, name: str, args: Sequence[Term], types: v.Types) -> 
         is_result = not path and types in ((v.STRING,), (v.INT,), (v.BOOL,))
         return t.apply(Symbol("pure", name, path, "" if is_result else part), sort, *args, *at)
 
-    if _TOTAL.get(name) != len(args) or any(arg.sort != "String" for arg in args):
+    is_total = has_trait(name, "total") and len(args) == BUILTINS[name].required_args
+    if not is_total or any(arg.sort != "String" for arg in args):
         run.fail(fails(name, args))
-    items = (v.STRING,) if name in ("split", "regex_split", "regex_find_all") else v.ANY
+    items = (v.STRING,) if has_trait(name, "splits") else v.ANY
     return v.symbolic(read, lambda path: items if path else types)
 
 

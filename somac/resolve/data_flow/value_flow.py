@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterable, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import bound_names, children, walk
-from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.builtins import Effect, has_trait
 from ...frontend.program import Program
 from ..code.bodies import Body
 from ..code.call_syntax import literal_string
@@ -19,7 +19,6 @@ from ..code.effects import effects_of
 from ..code.jobs import JobCall, is_unique, job_calls
 from ..code.name_resolution import BuiltinCall, HandlerCall, LocalCall
 
-_ONE_WAY = frozenset({"len", "sha256", "sha512", "hmac", "hash_password", "check_password"})
 _TESTS = frozenset({"==", "!=", "<", "<=", ">", ">="})
 INDIRECT = "the arguments of stored lambdas"
 _JOB_STATUS = "the outcomes of jobs"
@@ -90,7 +89,7 @@ class ValueFlow:
             return ()
         if isinstance(target, LocalCall):
             return [variable_of(body, call.name), *args]
-        if isinstance(target, BuiltinCall) and call.name in _ONE_WAY:
+        if isinstance(target, BuiltinCall) and has_trait(call.name, "one-way"):
             return ()
         if call.name == "fail":
             self._link(args, error_of(body))

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.program import Program, per_program
 from ..annotations.routes import ERROR_HANDLER
 from ..code.bodies import Body
 from ..code.callgraph import call_graph
 from ..code.name_resolution import resolve
-
-_SEARCHES = ("contains", "starts_with", "ends_with", "index_of", "split", "replace", "slice")
 
 
 @per_program
@@ -45,7 +44,7 @@ def _is_searched(program: Program, body: Body, value: n.Node, seen: set[int]) ->
 def _searched_operands(program: Program, body: Body) -> Iterator[n.Node]:
     for node in resolve(program).nodes(body):
         match node:
-            case n.Call(name, args) if name in _SEARCHES or name.startswith("regex_"):
+            case n.Call(name, args) if has_trait(name, "searches") or name.startswith("regex_"):
                 yield from args
             case n.Binary(op="==" | "!="):
                 yield from (node.left, node.right)
@@ -69,5 +68,5 @@ def _copies(program: Program, body: Body, value: n.Node) -> Iterator[tuple[Body,
             if callee := resolution.callee(body, node):
                 passed = zip(callee.params, node.args, strict=False)
                 yield from uses(callee, next((name for name, arg in passed if arg is value), ""))
-            elif node.name in ("lowercase", "uppercase", "trim", "to_string"):
+            elif has_trait(node.name, "keeps"):
                 yield body, node

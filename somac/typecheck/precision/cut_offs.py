@@ -13,14 +13,13 @@ from functools import cached_property
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from ...frontend.catalogue.builtins import ROW_STREAMS
+from ...frontend.catalogue.builtins import ROW_STREAMS, has_trait
 from ...resolve.code.call_syntax import literal_string
 from .. import model as t
 from ..context import BodyContext, quoted
 from ..findings import NodeFacts
 from ..model import Type
 from ..program_types import ProgramTypes
-from ..rules.calls import SENDING
 from ..rules.operators import ORDERINGS
 from ..rules.orders import DIRECTIONS
 from ..rules.suspensions import Suspension
@@ -128,7 +127,7 @@ class CutOffs:
 
     def _affect_builtin(self, context: BodyContext, call: n.Call, type_of: _TypeOf) -> bool:
         name, args = call.name, call.args
-        if name in SENDING or name in ROW_STREAMS or name == "response":
+        if has_trait(name, "sends") or name in ROW_STREAMS or name == "response":
             return any(self._hide_wire_names(type_of(argument)) for argument in args)
         row = type_of(args[0]).element
         if name in ("sum", "sum_by") and not self._has_fractions:

@@ -24,6 +24,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.base.limits import LOOP_PASSES
+from ...frontend.catalogue.builtins import has_trait
 from ...frontend.program import Program, per_program
 from ...frontend.source import Span
 from ...resolve.code.bodies import Body
@@ -739,4 +740,4 @@ def _depends_on_type(builtin: str, field: Type) -> bool:
     """Return whether a builtin gives another result for a field if it knows the field's type."""
     if builtin == "agg":
         return True
-    return builtin in ("sort_by", "min_by", "max_by") and field.kind not in t.NUMBERS
+    return has_trait(builtin, "sorts") and field.kind not in t.NUMBERS

@@ -36,7 +36,6 @@ _INSTEAD_OF_LAMBDA = {
     "filter_by": "write `filter(rows, …)`",
     "join": "write `map(…) |> join(separator)`",
 }
-_TIME_BUILTINS = ("add_days", "add_months")
 
 
 def check_arguments(
@@ -174,7 +173,8 @@ def _is_time_call(node: n.Expr) -> bool:
     """Return whether a String is a time, in an edition that has no type for that."""
     if not isinstance(node, n.Call) or node.name not in BUILTINS:
         return False
-    return node.name in _TIME_BUILTINS or BUILTINS[node.name].format in ("Date", "DateTime")
+    forms = BUILTINS[node.name].signatures[:1]
+    return any(form.result in ("Date", "DateTime", "Date | DateTime") for form in forms)
 
 
 def _is_converted(context: BodyContext, parameter: Parameter) -> bool:

@@ -15,6 +15,7 @@ from ...frontend.catalogue.builtins import (
     BACKFILL_SLOT,
     BUILTINS,
     HIGHER_ORDER,
+    RESPONSE_BUILDERS,
     ROUND_PLACES,
     SETTING,
     TEXT_SEARCH,
@@ -53,11 +54,7 @@ _SPREAD_COUNTS = {"map": 0, "with": 1, "without": 1, "merge": 2}
 """For each builtin that builds a Map, how many leading arguments supply their entries."""
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
-    **{
-        name: t.RESPONSE
-        for name, builtin in BUILTINS.items()
-        if builtin.supported and builtin.signatures[0].result == "Response"
-    },
+    **dict.fromkeys(RESPONSE_BUILDERS, t.RESPONSE),
     "env": t.STRING.optional(Absence.UNCHECKED),
     **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
     "split": _STRINGS._replace(filled=True),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS
+from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS, has_trait
 from ...frontend.declarations.migrations import result_label
 from ...resolve.access.audiences import audience_of
 from ...resolve.annotations.routes import ERROR_HANDLER
@@ -20,11 +20,6 @@ from .builtin_arguments import check_arguments
 from .builtin_calls import builtin_call
 from .generics import generic_result, variables
 
-SENDING = {"to_json", "to_csv", "write_csv", "url_encode", "http_post", "http_request"}
-SENDING |= {"publish", "progress", "ws_send", "send_request", "issue_token"}
-"""The builtins whose arguments leave the program."""
-_COMBINING = {"with", "without", "merge", "push", "concat", "inner_join", "left_join", "select"}
-"""The builtins whose result has the fields of their arguments, but may not have their type."""
 _UNUSABLE_DUE_TIME = "A498"
 
 
@@ -35,10 +30,10 @@ def call(context: BodyContext, node: n.Call) -> Type:
     target = context.resolution.call(context.body, node)
     if isinstance(target, BuiltinCall) and name != "delegate":
         found = builtin_call(context, node, target.builtin, args)
-        if name in SENDING:
+        if has_trait(name, "sends"):
             for argument in args:
                 context.send(argument)
-        if name in _COMBINING or (name == "map" and found.kind == "Map"):
+        if has_trait(name, "copies-fields") or (name == "map" and found.kind == "Map"):
             context.note_lost_types(node, found, args)
         contents = args[:1] if name in ROW_STREAMS else args[:0]
         if name == "response":

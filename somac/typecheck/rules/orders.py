@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import TEXT_SEARCH
+from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.program import Program, per_program
 from ...resolve.code.call_syntax import literal_string
 from .. import model as t
@@ -14,7 +14,13 @@ from ..declarations import Declarations
 from ..model import Type
 
 AGGREGATES = ("sum_by", "avg_by", "group_by", "agg")
-KEYED = ("sort_by", "min_by", "max_by", TEXT_SEARCH, *AGGREGATES)
+KEYED = tuple(
+    name
+    for name, builtin in BUILTINS.items()
+    if any(
+        key.type == "FieldName | Lambda" for form in builtin.signatures for key in form.parameters
+    )
+)
 """The builtins whose keys may be lambdas."""
 DIRECTIONS = {"": False, "asc": False, "ascending": False, "desc": True, "descending": True}
 

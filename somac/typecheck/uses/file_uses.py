@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import ROW_STREAMS, Effect
+from ...frontend.catalogue.builtins import Effect, builtins_marked
 from ...frontend.program import Program, per_program
 from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
 from ...resolve.code.bodies import Body
@@ -20,10 +20,7 @@ CONTENT = "content"
 EXTERNAL = Effect.NETWORK | Effect.SEND | Effect.PYTHON | Effect.WRITE_FILE | Effect.WORKER
 """After one of these, a handler may be unable to start over in order to fetch chunks."""
 
-_SERIALIZERS = (
-    *("response", "to_json", "to_csv", "write_csv", "publish", "progress", "http_post"),
-    *ROW_STREAMS,
-)
+_SERIALIZERS = builtins_marked("serializes")
 
 
 @per_program

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import Items, items_of
+from ...frontend.catalogue.builtins import Items, builtins_marked, items_of
 from ...frontend.program import Program
 from ...resolve.annotations.wire_options import holds_streamed_files
 from ...resolve.code.bodies import Body
@@ -19,7 +19,7 @@ from ...resolve.code.effects import effects_of
 from ..model import Type, has_untyped_part, inner_types
 from ..program_types import infer
 
-_REARRANGING = ("flatten", "group_by", "enumerate", "values", "entries", "shuffle")
+_REARRANGING = builtins_marked("rearranges") | {"values", "entries"}
 _COMBINING = ("map", "list", "merge", "push", "append", "zip", "with", "without", "response")
 
 

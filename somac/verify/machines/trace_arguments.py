@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.lazy_dataclass import Frozen
+from ...frontend.catalogue.builtins import has_trait
 from ...resolve.code.call_syntax import literal_string
 from .transition_calls import TransitionCall
 
@@ -144,7 +145,7 @@ def _compared_strings(node: n.Node) -> Iterator[str]:
     elif isinstance(node, n.PrefixPattern):
         yield node.prefix
     elif isinstance(node, n.Call | n.Method):  # contains(x, "a"), x.starts_with("a")
-        sides = node.args if node.name in ("contains", "starts_with", "ends_with") else ()
+        sides = node.args if has_trait(node.name, "affix") else ()
     for side in sides:
         if (text := literal_string(side)) is not None:
             yield text

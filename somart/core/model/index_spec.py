@@ -33,6 +33,8 @@ Step = tuple[Any, ...]
 
 FIELD, OPTIONAL_FIELD, STATE, ITEMS = "field", "field?", "state", "items"
 EXPRESSION = "expr"
+CASE_CHANGES = {"lowercase": str.lower, "uppercase": str.upper}
+"""The steps that change the case of a String. Adding a builtin would rename the indexes on it."""
 
 PACKED = "Packed"
 """The type of a last column that holds the inputs of a fold (`storage/index_folds.py`)."""

@@ -41,8 +41,8 @@ SLICED = "sliced"
 COLLECT = "collect"
 """The List of its first input where the second holds, over the `ITEM`s that are the rest."""
 
-SQL_CALLS = ("==", "??", "+", "-", "*", "lowercase", "uppercase", "to_int")
-"""The calls whose arguments may come from rows."""
+SQL_OPERATORS = ("==", "??", "+", "-", "*")
+"""The operators whose operands may come from rows, as those of a builtin that runs in SQL may."""
 SEARCH_OPERAND = "search_operand"
 """The call that gives an operand of a `text_search`, from its query and a position."""
 MOST_TERMS, MOST_LOOPS = 1_000, 5

@@ -21,17 +21,6 @@ from .index_spec import EXPRESSION, PACKED, Column, Step, parse_index
 
 Tree = list[Any]
 
-_BUILTINS = """
-    to_string to_int to_float decimal abs round round_places floor ceil sqrt min max clamp idiv
-    sum pow log ln log10 exp band bor bxor bnot shl shr bit_test bit_set bit_clr bit_len gcd
-    sqrt_int len concat split replace contains starts_with ends_with lowercase uppercase trim
-    index_of substring join regex_test regex_find regex_find_all regex_split regex_replace
-    regex_count regex_match format_number normalize push nth reverse sort flatten distinct top
-    bottom take drop slice first last format_date format_time date datetime date_parts add_days
-    add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
-    url_encode url_decode collation_key pad_start pad_end"""
-BUILTINS = frozenset(_BUILTINS.split())
-"""The pure builtins that compute scalars and Lists of them."""
 
 GROUP_KEY = "key"
 """The function of a cell by which a fold groups. The others are sum, count, min and max."""

@@ -18,6 +18,7 @@ from fractions import Fraction
 from math import floor, isfinite, trunc
 from typing import Any, Protocol
 
+from ..model.index_spec import CASE_CHANGES
 from ..values import Value, Variant, text
 from ..values.dates import parse_date, parse_datetime
 from ..values.json_codec import looks_like_json
@@ -47,8 +48,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "text": text,
     "concat": lambda *parts: "".join(parts),
     "len": len,
-    "lowercase": str.lower,
-    "uppercase": str.upper,
+    **CASE_CHANGES,
     "starts_with": str.startswith,
     "ends_with": str.endswith,
     "tuple": lambda *parts: encode_key(parts),

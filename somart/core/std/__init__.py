@@ -22,7 +22,6 @@ Reading order, from the lowest layer up:
 from __future__ import annotations
 
 from ..context.access_checks import end_access_check
-from ..model import row_expression
 from ..model.plan_file import PlanFile
 from ..queries.aggregates import aggregated, aggregated_async
 from ..queries.conditions import unrecorded
@@ -277,4 +276,14 @@ ln = log
 load = include = load_template
 par_read_files = read_files
 
-index_expressions.FUNCTIONS.update((name, globals()[name]) for name in row_expression.BUILTINS)
+# Index expressions are stored text, so they can reach only these pure functions.
+_IN_INDEXES = """
+    to_string to_int to_float decimal abs round round_places floor ceil sqrt min max clamp idiv
+    sum pow log ln log10 exp band bor bxor bnot shl shr bit_test bit_set bit_clr bit_len gcd
+    sqrt_int len concat split replace contains starts_with ends_with lowercase uppercase trim
+    index_of substring join regex_test regex_find regex_find_all regex_split regex_replace
+    regex_count regex_match format_number normalize push nth reverse sort flatten distinct top
+    bottom take drop slice first last format_date format_time date datetime date_parts add_days
+    add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
+    url_encode url_decode collation_key pad_start pad_end"""
+index_expressions.FUNCTIONS.update((name, globals()[name]) for name in _IN_INDEXES.split())

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from typing import Any
 from zlib import crc32
 
 from .. import ops
 from ..errors import FAILURES
-from ..model.index_spec import EXPRESSION, FIELD, ITEMS, OPTIONAL_FIELD, Step
+from ..model.index_spec import CASE_CHANGES, EXPRESSION, FIELD, ITEMS, OPTIONAL_FIELD, Step
 from ..model.query import SEARCH_WORDS
 from ..model.row_expression import Tree, subtrees, tree_of
 from ..values import Value, Variant, text
@@ -69,13 +69,16 @@ def _renamed(value: Value, *pairs: str) -> Value:
     return pairs[2 * pairs[::2].index(value) + 1] if value in pairs[::2] else value
 
 
+def _changed_case(step: str, value: Value) -> str:
+    return text(value) if value is None else CASE_CHANGES[step](value)
+
+
 STEPS: dict[str, Callable[..., Value]] = {
     FIELD: _field,
     OPTIONAL_FIELD: lambda value, *args: None if value is None else _field(value, *args),
     "default": lambda value, *default: decode(*default) if value is None else value,
     "int": int,
-    "lowercase": lambda value: text(value) if value is None else str.lower(value),
-    "uppercase": lambda value: text(value) if value is None else str.upper(value),
+    **{name: partial(_changed_case, name) for name in CASE_CHANGES},
     "split": str.split,
     "rename": _renamed,
 }

@@ -40,6 +40,7 @@ REPORTED = [
     "http_get(text)",
     'http_request("GET", req.query.url, { headers: { name: "untrusted" } })',
     "later send(trim(hook.url))",
+    "later send(uppercase(hook.url))",
     'later send("https://{text}.example/a")',
     "later send(API + text)",
     "later send(from_json(text, Hook).url)",

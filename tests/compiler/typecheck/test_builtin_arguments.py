@@ -183,7 +183,7 @@ def test_each_builtin_has_typed_parameters():
 @pytest.mark.parametrize("signature", ["f(text) -> Int", "f(text: String)", "f 1..1 Int"])
 def test_a_declaration_without_types_is_rejected(signature):
     with pytest.raises(ValueError, match=r"with a type|with a result"):
-        parse_row(f"{signature}\n    - ---", "core")
+        parse_row(f"{signature}\n    - ----- ---", "core")
 
 
 def test_the_manual_shows_the_declaration_without_its_leniencies():

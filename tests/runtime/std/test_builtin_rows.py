@@ -1,20 +1,49 @@
 """Each row of the table of builtins agrees with what the runtime does."""
 
 from functools import cache
+from itertools import product
 
 import pytest
 
-from somac.frontend.catalogue.builtins import BUILTINS, Effect, Items, items_of, parse_row
+from somac.frontend.catalogue.builtins import (
+    BUILTINS,
+    Effect,
+    Items,
+    builtins_marked,
+    items_of,
+    parse_row,
+)
 from somac.frontend.expansion.constant_evaluator import NotConstant, evaluate
 from somac.frontend.program import handlers_of
 from somac.load import load_text
 from somart import App
-from somart.core.model import row_expression
+from somart.core import std
+from somart.core.model.index_spec import CASE_CHANGES
+from somart.core.rules import formulas
+from somart.core.storage import index_expressions
 from somart.core.values import type_name
+from somart.postgres.store.statements import expressions
 from tests.support.programs import compile_program, compile_text
 
 ROWS = "[{ a: 2, b: 5 }, { a: 1, b: 6 }, { a: 3, b: 6 }]"
 NUMBERS = "[14, 17, 14, 15]"
+STRINGS = [
+    "",
+    " ",
+    "a",
+    "Ab",
+    " a B ",
+    "12",
+    "-",
+    "%",
+    "(",
+    "{}",
+    "\0",
+    "\n",
+    "ΑΣ",
+    "é😀",
+    "a" * 999,
+]
 TIME = '"2028-03-25T12:00:00Z"'
 
 # The arguments of each builtin that a test can call. A List comes first if the builtin takes one.
@@ -171,7 +200,89 @@ def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(ed
 
 def test_an_index_can_call_exactly_the_builtins_that_may_run_in_one():
     rows = {name for name, builtin in BUILTINS.items() if builtin.runs_in_index}
-    assert rows == row_expression.BUILTINS - {"round_places", "add_time", "time_between"}
+    assert rows == index_expressions.FUNCTIONS.keys() & BUILTINS.keys()
+    others = {name for name in index_expressions.FUNCTIONS.keys() - rows if hasattr(std, name)}
+    assert others == {"round_places", "add_time", "time_between"}
+
+
+def test_a_step_of_an_index_agrees_with_the_builtin_of_its_name():
+    assert index_expressions.STEPS.keys() & BUILTINS.keys() == {*CASE_CHANGES, "split"}
+    assert BUILTINS["split"].runs_in_index
+    for name in CASE_CHANGES:
+        assert BUILTINS[name].runs_in_index
+        assert {"total", "normalizes", "keeps"} <= set(BUILTINS[name].traits)
+        for value in (None, *strings()):
+            assert index_expressions.STEPS[name](value) == getattr(std, name)(value)
+
+
+def test_a_lemma_can_call_exactly_the_builtins_that_may_run_in_one():
+    rows = {name for name, builtin in BUILTINS.items() if builtin.runs_in_lemma}
+    # The `to_int` of a formula is the solver's operator, which rounds down.
+    assert rows == formulas.FUNCTIONS.keys() & BUILTINS.keys() - {"to_int"}
+    for name in rows:
+        for args in string_arguments(name):
+            assert formulas.FUNCTIONS[name](*args) == getattr(std, name)(*args), (name, args)
+
+
+def has_sql(name):
+    try:
+        expressions.call(name, [expressions.Sql("x")])
+    except ValueError:  # any other name is taken for an operator with two operands
+        return False
+    return True
+
+
+def test_exactly_the_builtins_that_may_run_in_sql_have_a_translation():
+    rows = {name for name, builtin in BUILTINS.items() if builtin.runs_in_sql}
+    assert rows == set(filter(has_sql, BUILTINS))
+
+
+@cache
+def strings():
+    """Return `STRINGS`, and each character that has a case or is white space, alone and in text."""
+    characters = map(chr, range(0x1F000))  # later ones have neither
+    special = [x for x in characters if x.lower() != x or x.upper() != x or x.isspace()]
+    return [*STRINGS, *special, *(f"{x}a{x}" for x in special)]
+
+
+def string_arguments(name):
+    count = BUILTINS[name].required_args
+    return product(strings() if count == 1 else STRINGS, repeat=count)
+
+
+@pytest.mark.parametrize("name", sorted(builtins_marked("total")))
+def test_a_total_builtin_does_not_fail(name):
+    if BUILTINS[name].effects:  # it may need a transaction
+        assert BUILTINS[name].never_fails
+        App(compile_text(f"cell A {{ on f() {{ {name}() }} }}")).call("A", "f")
+    else:
+        for args in string_arguments(name):
+            getattr(std, name)(*args)
+
+
+@pytest.mark.parametrize("name", sorted(builtins_marked("normalizes")))
+def test_a_builtin_that_normalizes_is_idempotent(name):
+    function = getattr(std, name)
+    for text, *rest in string_arguments(name):
+        once = function(text, *rest)
+        assert function(once, *rest) == once, f"for {text!r}"
+
+
+@pytest.mark.parametrize("name", sorted(builtins_marked("keeps")))
+def test_a_builtin_that_keeps_its_text_changes_only_case_and_surrounding_space(name):
+    for text in strings():
+        kept = getattr(std, name)(text)
+        assert kept.strip().lower().upper().casefold() == text.strip().lower().upper().casefold()
+
+
+@pytest.mark.parametrize(("name", "args"), CALLS)
+def test_a_result_has_the_traits_of_its_row(name, args):
+    _, result = call_and_result(name, args)
+    if "natural" in BUILTINS[name].traits:
+        assert type(result) is int
+        assert result >= 0
+    if "splits" in BUILTINS[name].traits:
+        assert all(type(part) is str for part in result)
 
 
 @pytest.mark.parametrize(
@@ -181,4 +292,20 @@ def test_an_index_can_call_exactly_the_builtins_that_may_run_in_one():
 )
 def test_a_row_without_a_column_is_rejected(row):
     with pytest.raises(ValueError, match=r"values to unpack|where it may run"):
+        parse_row(f"f(a: Int) -> Int\n    {row}", "core")
+
+
+@pytest.mark.parametrize(
+    ("row", "problem"),
+    [
+        ("- EIC--", "values to unpack"),
+        ("- EIC --- late", "where it may run"),
+        ("- EIC- --- late", "where it may run"),
+        ("- EIC-- late", "which laws"),
+        ("- EIC-- TN late", "which laws"),
+        ("- EIC-- total late", "which laws"),
+    ],
+)
+def test_a_row_must_state_each_place_and_each_law(row, problem):
+    with pytest.raises(ValueError, match=problem):
         parse_row(f"f(a: Int) -> Int\n    {row}", "core")

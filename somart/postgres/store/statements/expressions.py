@@ -122,7 +122,7 @@ def items(value: Sql, most: int) -> str:
 
 
 def call(name: str, args: Sequence[Sql]) -> Sql:
-    """Return the result of one of `SQL_CALLS` other than `==`."""
+    """Return the result of a builtin that runs in SQL, or of an operator other than `==`."""
     if name == "??":
         declared = next((one.type for one in args if one.type != ANY), ANY)
         return Sql(f"coalesce({', '.join(map(str, args))})", declared)
