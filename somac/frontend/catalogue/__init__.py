@@ -1,4 +1,4 @@
 """The tables of builtins, annotations, operators and slot operations.
 
-Read `builtin_table` and `builtin_traits` first, then `builtins` and `slot_operations`.
+Read `builtin_table` first, then `builtin_traits`, `builtins` and `slot_operations`.
 """
