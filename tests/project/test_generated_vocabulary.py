@@ -1,4 +1,4 @@
-"""The identifiers that the generator chooses are standard terms."""
+"""The identifiers that the generator chooses are standard terms, and say what they hold."""
 
 import ast
 import re
@@ -13,6 +13,7 @@ FORBIDDEN = {
     *("arrow", "arrows", "moves", "life", "stay", "demand", "story", "stem", "mishap", "lane"),
     *("found", "one", "kept", "place", "places", "piece", "pieces", "why", "shown"),
 }
+MEANINGLESS = re.compile(r"(_value|_subject|_input|_argument|the_\w+|\w+_in_parts)(_\d+)?")
 _NAME_FIELDS = ("id", "attr", "arg", "name", "asname")
 
 
@@ -32,6 +33,26 @@ def identifiers(source):
         yield from (name for name in names if isinstance(name, str))
 
 
+def copied_temporaries(source):
+    """Yield the statements that assign one temporary of a function to another."""
+    for function in ast.walk(ast.parse(source)):
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        stored = (x for x in ast.walk(function) if isinstance(getattr(x, "ctx", None), ast.Store))
+        temporaries = {x.id for x in stored if isinstance(x, ast.Name) and x.id.startswith("_")}
+        for node in ast.walk(function):
+            match node:
+                case ast.Assign([ast.Name(target)], ast.Name(value)) | ast.AnnAssign(
+                    ast.Name(target), _, ast.Name(value)
+                ) if {target, value} <= temporaries:
+                    yield ast.unparse(node)
+
+
+def test_the_search_finds_copies():
+    source = "def f(x):\n _a = x\n _b = _a\n _c: Value = _b\n y = _c"
+    assert list(copied_temporaries(source)) == ["_b = _a", "_c: Value = _b"]
+
+
 def test_the_search_finds_each_kind_of_name():
     source = 'from a import Arrow\nanswer = self._ask(kept=1, ok={"answers": phone})'
     assert forbidden_in(identifiers(source)) == {"Arrow", "answer", "_ask", "kept", "answers"}
@@ -46,6 +67,8 @@ def test_generated_packages(package):
     assert modules
     names = {name for module in modules for name in identifiers(module)}
     assert forbidden_in(names - written_by_user) == set()
+    assert set(filter(MEANINGLESS.fullmatch, names)) == set()
+    assert [copy for module in modules for copy in copied_temporaries(module)] == []
 
 
 def test_templates_of_emitted_tests():

@@ -40,12 +40,13 @@ from ..analysis import type_inference as k
 from ..descriptions.policies import policy_specs
 from ..lowering import ModuleContext, RoutineLowering
 from ..naming.routines import Routine
+from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter, Method
 from ..python.literals import literal, tuple_of
 from ..python.py_expr import RETURN, PyExpr
 from ..python.unused_variables import mark_unused
 
-_ROWS, _OLD, _PARTNERS = "_soma_rows", "_soma_old", "_soma_partners"
+_ROWS, _OLD, _PARTNERS = RULE_PARAMETERS
 
 
 class RuleLowering:
@@ -172,13 +173,19 @@ class RuleLowering:
         params = ["_id: str"] if routine.source.kind == "rule" else self._params
         if part.over:
             params = [f"{_ROWS}: list[Value]"]
-            lowering.substitutes[id(part.stages[0])] = PyExpr(_ROWS, k.LIST, pure=True)
+            lowering.substitutes[id(part.stages[0])] = PyExpr(
+                _ROWS, k.LIST, constant=True, pure=True
+            )
         if part.over == n.CHANGES:
             params = [*params, f"{_OLD}: Value"]
-            lowering.substitutes[id(change_of(part.node).old)] = PyExpr(_OLD, k.ANY, pure=True)
+            lowering.substitutes[id(change_of(part.node).old)] = PyExpr(
+                _OLD, constant=True, pure=True
+            )
         if partners:
             params = [*params, f"{_PARTNERS}: list[Value]"]
-            lowering.substitutes[id(partners.node)] = PyExpr(_PARTNERS, k.LIST, pure=True)
+            lowering.substitutes[id(partners.node)] = PyExpr(
+                _PARTNERS, k.LIST, constant=True, pure=True
+            )
         lowering.begin()
         if results[1:]:
             out.add(f"return {', '.join(one.text for one in lowering.operands(results))}")

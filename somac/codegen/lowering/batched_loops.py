@@ -36,7 +36,7 @@ def each(lowering: Lowering, node: n.Each, dest: Dest) -> bool:
     with recording_rows(lowering, node):
         items = lowering.iterable(node.iterable)
         if id(node) in lowering.row_readers:
-            items = lowering.spill(PyExpr(items), "items").text
+            items = lowering.spill(PyExpr(items), node.iterable).text
     if source is not None and not source.keys:
         items = f"{lowering.row_readers[id(source.reader(lowering.deferred))]}.keys_of({items})"
     continuation = continuation_of(
@@ -100,10 +100,10 @@ def _call_continuation(
 def _return_plan(lowering: Lowering, node: n.Each, items: str, source: RowSource | None) -> None:
     batch = lowering.py(lowering.routine.scopes.variables[id(node.step)])
     current = None if source is None else _current_rows(lowering, source)
-    step = _part(lowering, node.step, "_step", [batch], DROP, current)
+    step = _part(lowering, node.step, "step", [batch], DROP, current)
     plan = [str(node.size), string(node.loop.name), items, step]
     if node.rest is not None:
-        plan.append(_part(lowering, node.rest, "_rest", [], RETURN))
+        plan.append(_part(lowering, node.rest, "rest", [], RETURN))
     lowering.out.add(f"return {lowering.use('ops')}.in_steps({', '.join(plan)})")
 
 
@@ -150,7 +150,7 @@ def _part(
     waits = lowering.effects.of(lowering.routine, node.body).waits or bool(current and current[1])
     defaults = [d.replace("=", ": Value = ", 1) for d in captured_defaults(lowering, inner)]
     typed = [*(f"{param}: Value" for param in params), *defaults]
-    name = lowering.namer.fresh(hint)
+    name = lowering.temp(hint)
     outer, lowering.function = lowering.function, inner
     lowering.use("Value")
     head = f"{'async def' if waits else 'def'} {name}({', '.join(typed)})"

@@ -72,7 +72,7 @@ def context_call(
         ex = lowering.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
     if name in ("publish", "progress"):
         ex = PyExpr(ex.text, k.UNIT)
-    return lowering.before(ex, values[needed:]) if len(retained) < len(values) else ex
+    return lowering.before(ex, values[needed:], name) if len(retained) < len(values) else ex
 
 
 def run_operation(lowering: Lowering, node: n.Call) -> PyExpr:

@@ -58,7 +58,7 @@ def if_value(lowering: Lowering, node: n.If) -> PyExpr:
     kind = lowering.kind(node) or k.ANY
     branches = _single(node.then), _single(node.otherwise)
     if branches[0] is None or branches[1] is None:
-        name = lowering.branch_target()
+        name = lowering.branch_target(node)
         _branches(lowering, condition, node, into(name))
         return PyExpr(name, kind, constant=True, pure=True)
     then_span, other_span = branches[0].span, branches[1].span
@@ -71,7 +71,7 @@ def if_value(lowering: Lowering, node: n.If) -> PyExpr:
         then_text = lowering.on_own_line(then.at(OR), then_span)
         other_text = lowering.on_own_line(other.text, other_span)
         return PyExpr(f"{then_text} if {condition.at(OR)} else {other_text}", kind, LOOSE)
-    name = lowering.branch_target()
+    name = lowering.branch_target(node)
     for head, lines, value, span in (
         (f"if {condition.text}:", first, then, then_span),
         ("else:", second, other, other_span),

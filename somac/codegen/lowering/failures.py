@@ -21,7 +21,7 @@ from .state import Lowering
 
 
 def try_value(lowering: Lowering, node: n.Try) -> PyExpr:
-    name = lowering.temp("outcome")
+    name = lowering.temp_for(node)
     deliver_try(lowering, node, into(name))
     return PyExpr(name, k.MAP, constant=True, pure=True)
 
@@ -29,7 +29,7 @@ def try_value(lowering: Lowering, node: n.Try) -> PyExpr:
 def deliver_try(lowering: Lowering, node: n.Try, dest: Dest) -> bool:
     """Lower `try`. A body that may write gets a savepoint and is rolled back on failure."""
     if dest.kind == "drop":
-        dest = into(lowering.temp("outcome"))
+        dest = into(lowering.temp_for(node))
     mark = ""
     if lowering.effects.of(lowering.routine, node.body)[1]:
         mark = lowering.temp("mark")
@@ -64,8 +64,10 @@ def _tracks_failures(lowering: Lowering) -> bool:
 def propagate(lowering: Lowering, node: n.Propagate) -> PyExpr:
     """Lower `e?`, which returns early from the handler if `e` is a failed result."""
     value = lowering.expr(node.value)
-    name = lowering.temp("outcome")
-    lowering.out.add(f"{name} = {value.text}")
+    name = value.text
+    if not (value.constant and name.isidentifier()):
+        name = lowering.temp_for(node)
+        lowering.out.add(f"{name} = {value.text}")
     with lowering.out.suite(f"if {lowering.use('ops')}.propagates({name}):"):
         # A result type with a field `error` declares the failure to be data.
         declarations = lowering.types.declarations

@@ -63,13 +63,13 @@ def _comprehension(
         return None  # each level of the recursion would pass through a C function
     source = lowering.expr(items)
     if source.assigns:  # Python forbids `:=` in a comprehension's iterable
-        source = lowering.spill(source, "items")
+        source = lowering.spill(source, items)
     with lowering.out.capture() as lines:
         outer, lowering.function = lowering.function, inner
         value = lowering.expr(body.body)
         lowering.function = outer
     if lines or value.awaits:
-        return _mapped(lowering, name, source, body, piped)
+        return _mapped(lowering, name, lowering.spill(source, items), body, piped)
     over = source.at(1)
     if over == "[]":  # mypy would require an item type
         over = f"list[{lowering.use('Value')}]()"
@@ -108,7 +108,6 @@ def _generated(
 
 
 def _mapped(lowering: Lowering, name: str, source: PyExpr, body: n.Lambda, piped: bool) -> PyExpr:
-    source = lowering.spill(source, "items")
     meant = (
         "" if name == "map" or source.kind == k.LIST else suggestion_argument(lowering, name, piped)
     )

@@ -35,7 +35,7 @@ def lambda_value(lowering: Lowering, node: n.Lambda) -> PyExpr:
     if body is not None:
         ex = PyExpr(f"{head}lambda {param}: {body})", k.LAMBDA)
     else:
-        name = lowering.routine.names.namers[outer].fresh("_step")
+        name = lowering.temp("step")
         typed = [f"{param}: Value", *(d.replace("=", ": Value = ", 1) for d in defaults)]
         lowering.use("Value")
         word = "async def" if waits else "def"

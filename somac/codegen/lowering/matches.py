@@ -15,43 +15,59 @@ from ..analysis import type_inference as k
 from ..python.literals import string
 from ..python.py_expr import (
     ATOM,
+    DROP,
     UNIT,
     Dest,
     PyExpr,
     into,
 )
 from .patterns import Binding, pattern_bindings, pattern_tests
-from .state import Lowering
+from .state import Lowering, is_own_temporary
 from .syntax import needs_statements
 
 
 def match_value(lowering: Lowering, node: n.Match) -> PyExpr:
-    name = lowering.branch_target()
+    kind = lowering.kind(node) or k.ANY
+    match node:
+        # `x ?? fail(…)` and `T { ...r }` do not branch, and end with the variable of their value.
+        case n.Match(_, (n.Arm((pattern,), _, n.Block((first, n.ExprStmt(result)))),), sugar=True):
+            _bind(lowering, pattern_bindings(lowering, pattern, _subject(lowering, node).text))
+            with lowering.out.on_line_of(node.span):
+                lowering.block((first,), DROP)
+            return lowering.expr(result)._replace(kind=kind)
+    name = lowering.branch_target(node)
     deliver_match(lowering, node, into(name))
-    return PyExpr(name, lowering.kind(node) or k.ANY, constant=True, pure=True)
+    return PyExpr(name, kind, constant=True, pure=True)
 
 
 def deliver_match(lowering: Lowering, node: n.Match, dest: Dest) -> bool:
-    subject = lowering.expr(node.subject)
-    named = subject.text.isidentifier()  # Python warns about `5 is True`
-    named = named and (subject.static == "Value" or not lowering.dynamic_annotation(subject.kind))
-    if not (named and subject.constant and subject.level == ATOM):
-        if subject.kind == k.UNIT:
-            subject = lowering.spill(subject, "subject")
-        else:
-            name = lowering.temp("subject")
-            typed = (
-                f": {lowering.use('Value')}"
-                if subject.kind == k.MAP
-                else lowering.dynamic_annotation(subject.kind)
-            )
-            lowering.out.add(f"{name}{typed} = {subject.text}")
-            subject = PyExpr(name, subject.kind, constant=True, pure=True)
+    subject = _subject(lowering, node)
     arms = list(node.arms)
     if lowering.types.must_match(node):
         arms.append(_failing_arm(lowering, node, subject))
     with lowering.out.on_line_of(node.span):
         return _arms(lowering, arms, subject, dest, chained=False)
+
+
+def _subject(lowering: Lowering, node: n.Match) -> PyExpr:
+    """Evaluate the subject, and return a name for it that the arms can read repeatedly."""
+    subject = lowering.expr(node.subject)
+    if is_own_temporary(node.subject, subject):
+        return subject
+    named = subject.text.isidentifier()  # Python warns about `5 is True`
+    named = named and (subject.static == "Value" or not lowering.dynamic_annotation(subject.kind))
+    if named and subject.constant and subject.level == ATOM:
+        return subject
+    if subject.kind == k.UNIT:
+        return lowering.spill(subject, node.subject)
+    name = lowering.temp_for(node.subject)
+    typed = (
+        f": {lowering.use('Value')}"
+        if subject.kind == k.MAP
+        else lowering.dynamic_annotation(subject.kind)
+    )
+    lowering.out.add(f"{name}{typed} = {subject.text}")
+    return PyExpr(name, subject.kind, constant=True, pure=True)
 
 
 def _failing_arm(lowering: Lowering, node: n.Match, subject: PyExpr) -> n.Arm:

@@ -124,7 +124,7 @@ def _slot_operation(
     ex = lowering.slot_call(slot, method, ", ".join(listed), operation.result or k.ANY)
     ex = ex._replace(static="Value", looks_up=True) if operation.name == "get" else ex
     surplus = [v for v in values[needed:] if not v.pure]
-    return lowering.before(ex, surplus) if surplus else ex
+    return lowering.before(ex, surplus, method) if surplus else ex
 
 
 def _has_constraints(lowering: Lowering, slot: n.Slot) -> bool:

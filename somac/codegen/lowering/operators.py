@@ -28,7 +28,7 @@ from ..python.py_expr import (
     PyExpr,
     into,
 )
-from .state import Lowering
+from .state import Lowering, is_own_temporary
 from .typed_values import SCALARS
 
 _NAMES = {
@@ -231,8 +231,10 @@ def _logic(lowering: Lowering, node: n.Binary) -> PyExpr:
         pure = left.pure and right.pure
         inverse, other = _inverse_of_both(lowering, word, left, right)
         return PyExpr(text, k.BOOL, level, False, pure, "", inverse, other)
-    name = lowering.temp("holds")
-    lowering.out.add(f"{name} = {left.text}")
+    name = left.text
+    if not is_own_temporary(node.left, left):
+        name = lowering.temp_for(node)
+        lowering.out.add(f"{name} = {left.text}")
     with lowering.out.suite(f"if {name}:" if word == "and" else f"if not {name}:"):
         lowering.out.replay(lines)
         lowering.out.add(f"{name} = {right.text}")
@@ -257,7 +259,7 @@ def _coalesce(lowering: Lowering, node: n.Binary) -> PyExpr:
         return left
     kind = lowering.kind(node) or k.ANY
     stable = left.constant and left.pure
-    name = left.text if stable else lowering.temp("value")
+    name = left.text if stable else lowering.temp_for(node)
     with lowering.out.capture() as lines:
         right = lowering.expr(node.right)
     if not lines and (right.kind != k.UNIT or right.pure):
@@ -265,8 +267,9 @@ def _coalesce(lowering: Lowering, node: n.Binary) -> PyExpr:
         lowering.out.assignments += not stable
         text = f"{name} if {first} is not None else {right.at(OR)}"
         return PyExpr(text, kind, LOOSE)
-    name = lowering.temp("value") if stable else name
-    lowering.out.add(f"{name}{lowering.dynamic_annotation()} = {left.text}")
+    if not is_own_temporary(node.left, left):
+        name = lowering.temp_for(node) if stable else name
+        lowering.out.add(f"{name}{lowering.dynamic_annotation()} = {left.text}")
     with lowering.out.suite(f"if {name} is None:"):
         lowering.out.replay(lines)
         lowering.deliver(right, into(name))

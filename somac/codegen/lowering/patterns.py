@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from ...frontend import nodes as n
+from ...frontend.syntax.shorthands import is_unnamed
 from ..analysis import type_inference as k
 from ..analysis.type_inference import INTS
 from ..python.literals import float_literal, integer, string
@@ -101,15 +102,21 @@ def _variant_tests(lowering: Lowering, pattern: n.VariantPattern, context: str) 
 def pattern_bindings(
     lowering: Lowering, pattern: n.Pattern, context: str, entered: str = ""
 ) -> list[Binding]:
-    """Return the bindings of a pattern, omitting variables that are never read."""
+    """Return the bindings of a pattern, omitting variables that are never read.
+
+    The variable of a shorthand such as `x?.name` gets no copy, but stands for the matched value.
+    """
     entered = entered or context
     if isinstance(pattern, n.Binding | n.PrefixPattern):
         var = lowering.routine.scopes.var(pattern)
         if var is None or not var.reads:
             return []
-        if isinstance(pattern, n.Binding):
-            return [(lowering.py(var), context)]
-        return [(lowering.py(var), f"{entered}[{len(pattern.prefix)}:]")]
+        if isinstance(pattern, n.PrefixPattern):
+            return [(lowering.py(var), f"{entered}[{len(pattern.prefix)}:]")]
+        if is_unnamed(pattern):
+            lowering.aliases[var] = context
+            return []
+        return [(lowering.py(var), context)]
     bindings: list[Binding] = []
     if isinstance(pattern, n.MapPattern):
         for name, inner in pattern.fields:

@@ -134,7 +134,7 @@ class QueryLowering:
         if first is node or is_named or self._code.source(self._body, first):
             yield {}
             return
-        value, name = lowering.expr(first), lowering.temp("input")
+        value, name = lowering.expr(first), lowering.temp_for(first)
         lowering.substitutes[id(first)] = PyExpr(name, constant=True, pure=True)
         yield {name: value.text}
         del lowering.substitutes[id(first)]

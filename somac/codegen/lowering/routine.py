@@ -50,8 +50,7 @@ class RoutineLowering(Lowering):
     def inlining(self, body: Body) -> RoutineLowering:
         """Return a lowering for expressions of a helper that are evaluated in this routine."""
         inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
-        inner.host = self.host
-        return inner
+        return inner.hosted_by(self.host)
 
     def expr(self, node: n.Node) -> PyExpr:
         receiver = self._receivers.get(id(node))

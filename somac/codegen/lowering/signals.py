@@ -46,7 +46,7 @@ def with_audience(
     nodes = {id(x): x for x in (*args, *(row.value for row in audiences if row.value))}
     lowered = lowering.operands(list(nodes.values()))
     if any(row.value is arg for row in audiences for arg in args):  # it is used twice
-        lowered = [lowering.spill(value, "argument") for value in lowered]
+        lowered = list(map(lowering.spill, lowered, nodes.values()))
     values, specs, waits = dict(zip(nodes, lowered, strict=True)), [], False
     for kind, slot, value in audiences:
         row = f", {lowering.slot_path(*slot)}.table.name, {values[id(value)].text}" if slot else ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from typing import Self
 
 from somart.core.values.each_steps import Loop
 
@@ -20,8 +21,8 @@ from ..analysis import type_inference as k
 from ..analysis.counter_increments import increments_of
 from ..analysis.escape_analysis import EscapeAnalysis
 from ..analysis.type_inference import INTS
-from ..naming.name_mangling import NameAllocator
 from ..naming.routines import Routine
+from ..naming.value_names import value_name
 from ..python.code_writer import CodeLine, CodeWriter, Method
 from ..python.literals import string
 from ..python.py_expr import (
@@ -39,6 +40,17 @@ from .key_methods import KeyMethods
 from .queries import QueryLowering
 from .rehearsals import RehearsedLoop
 from .typed_values import SCALARS, as_result
+
+
+def is_own_temporary(node: n.Node, value: PyExpr) -> bool:
+    """Return whether the branches of `node` left its value in a temporary that nothing else reads.
+
+    The code that takes this value may use and assign the temporary instead of a copy.
+    """
+    match node:
+        case n.If() | n.Match(arms=(_, _, *_)) | n.Try() | n.Binary("&&" | "||"):
+            return value.text.isidentifier()
+    return False
 
 
 class Lowering(ABC):
@@ -72,6 +84,7 @@ class Lowering(ABC):
         self.deferred = instance.deferred
         self.host: Lowering = self  # the lowering of the method that gets the code; see `inlining`
         self.annotated: set[Var] = set()
+        self.aliases: dict[Var, str] = {}  # the code that stands for the variable of a shorthand
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
         self.loops = 0
@@ -90,13 +103,16 @@ class Lowering(ABC):
     def key_methods(self) -> KeyMethods:
         return KeyMethods(self, self.module.key_methods.setdefault(id(self.routine.cell), {}))
 
-    @property
-    def namer(self) -> NameAllocator:
-        return self.routine.names.namers[self.function]
+    def hosted_by(self, host: Lowering) -> Self:
+        """Prepare this lowering to emit its code into the method of `host`, and return it."""
+        self.host = host
+        host.routine.names.avoid(self.routine.names)
+        self.aliases = {var: self.temp(name) for var, name in self.routine.names.unnamed.items()}
+        return self
 
     def py(self, var: Var) -> str:
         """Return the Python name of a variable."""
-        return self.routine.names.of(var)
+        return self.aliases.get(var) or self.routine.names.of(var)
 
     def std_function(self, name: str, operands: Iterable[n.Node]) -> str:
         """Return the function of `std` to call with these operands."""
@@ -110,14 +126,11 @@ class Lowering(ABC):
 
     def temp(self, hint: str) -> str:
         """Allocate a temporary whose name clashes with no variable."""
-        if self.host is not self:
-            return self.host.temp(hint)
-        inner, outer = self.namer, self.routine.names.namers[self.routine.scopes.function]
-        name = inner.fresh(f"_{hint}")
-        while inner is not outer and name in outer.taken:
-            name = inner.fresh(f"_{hint}")
-        outer.taken.add(name)
-        return name
+        return self.host.routine.names.temporary(hint)
+
+    def temp_for(self, source: n.Node) -> str:
+        """Allocate a temporary for the value of `source`, and name it after that."""
+        return self.temp(value_name(source))
 
     def kind(self, node: n.Node) -> str:
         return self.kinds.expr(self.routine, node)
@@ -166,14 +179,14 @@ class Lowering(ABC):
         self.out.add(f"{dest.name} = {ex.text}")
         return False
 
-    def spill(self, ex: PyExpr, hint: str) -> PyExpr:
-        """Store a value in a temporary so that later statements cannot change it."""
+    def spill(self, ex: PyExpr, source: n.Node) -> PyExpr:
+        """Store the value of `source` in a temporary, so that later statements cannot change it."""
         if ex.constant or ex.text in ("[]", "{}"):
             return ex
         if ex.kind == k.UNIT:
             self.deliver(ex, DROP)
             return UNIT
-        name = self.temp(hint)
+        name = self.temp_for(source)
         self.out.add(f"{name}{self.dynamic_annotation(ex.kind)} = {ex.text}")
         return PyExpr(name, ex.kind, constant=True, pure=True)
 
@@ -182,9 +195,9 @@ class Lowering(ABC):
         is_needed = self.routines.shows_types and not self.routine.native and kind not in SCALARS
         return f": {self.use('Value')}" if is_needed else ""
 
-    def branch_target(self) -> str:
-        """Allocate a temporary that several branches assign."""
-        name = self.temp("value")
+    def branch_target(self, source: n.If | n.Match) -> str:
+        """Allocate the temporary that the branches of `source` assign."""
+        name = self.temp_for(source)
         if annotation := self.dynamic_annotation():
             self.out.add(name + annotation)
         return name
@@ -200,7 +213,7 @@ class Lowering(ABC):
         values: list[PyExpr] = []
         for i, (lines, ex) in enumerate(lowered):
             self.out.lines.extend(lines)
-            values.append(self.spill(ex, "value") if i < last else ex)
+            values.append(self.spill(ex, nodes[i]) if i < last else ex)
         return values
 
     def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
@@ -210,13 +223,13 @@ class Lowering(ABC):
                 self.out.add(value.text)
         return ex
 
-    def before(self, ex: PyExpr, values: Sequence[PyExpr]) -> PyExpr:
-        """Evaluate `ex`, then `values` for their side effects, and return the result of `ex`."""
+    def before(self, ex: PyExpr, values: Sequence[PyExpr], operation: str) -> PyExpr:
+        """Evaluate the call of `operation`, then `values` for their effects. Return its result."""
         if ex.kind == k.UNIT:
             self.out.add(ex.text)
             retained = UNIT
         else:
-            retained = self.spill(ex, "result")
+            retained = self.spill(ex, n.Call(operation, ()))
         return self.after(values, retained)
 
     def poll(self) -> None:

@@ -71,8 +71,7 @@ class StraightLineLowering(RoutineLowering):
 
     def inlining(self, body: Body) -> StraightLineLowering:
         inner = StraightLineLowering(self._general, self.routines.of(body.root), self.out)
-        inner.host = self.host
-        return inner
+        return inner.hosted_by(self.host)
 
     def read_ahead(self, loop: n.For, items: str, rehearsal: RehearsedLoop | None) -> str:
         return items

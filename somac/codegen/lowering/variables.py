@@ -179,7 +179,7 @@ def _append_if_strings(lowering: Lowering, var: Var, suffix: n.Expr) -> None:
     name, value = lowering.py(var), lowering.expr(suffix)
     test = f"type({name}) is str"
     if not value.text.isidentifier():
-        value = lowering.spill(value, "suffix")
+        value = lowering.spill(value, suffix)
     if value.kind != k.STRING:
         test += f" and type({value.text}) is str"
     with lowering.out.suite(f"if {test}:"):

@@ -1,4 +1,4 @@
 """The routines of a program, and the Python name of everything.
 
-Read `routines` first, then `names` and `variable_names`.
+Read `routines` first, then `names`, `variable_names` and `value_names`.
 """

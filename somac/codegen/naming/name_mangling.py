@@ -187,10 +187,14 @@ def class_name(path: Iterable[str]) -> str:
     return f"{name}_" if taken or name.endswith("_") else name
 
 
+def snake_case(name: str) -> str:
+    """Return `http_server` for `HTTPServer`."""
+    return re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", name).lower()
+
+
 def module_name(name: str) -> str:
     """Return the module name for a class, in snake case and without `.py`."""
-    snake = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", name).lower()
-    snake = snake.strip("_") or "cell"
+    snake = snake_case(name).strip("_") or "cell"
     taken = snake in PACKAGE_NAMES or keyword.iskeyword(snake)
     return f"{snake}_cell" if taken else snake
 

@@ -48,7 +48,7 @@ class Routine:
     @cached_property
     def names(self) -> VariableNames:
         """The Python names of the routine's variables."""
-        return VariableNames(self.scopes)
+        return VariableNames(self.scopes, self.nodes)
 
     @cached_property
     def in_steps(self) -> bool:

@@ -111,6 +111,11 @@ def spread_binding(node: n.Node) -> n.Let | None:
     return None
 
 
+def is_unnamed(binding: n.Binding) -> bool:
+    """Return whether an expansion introduced a binding. Its arm only reads it, and at once."""
+    return binding.name == _VALUE
+
+
 def type_value(ref: n.TypeRef) -> n.Str:
     """Return the argument that stands for a type in `from_json(text, T)`."""
     return replace(_string(type_text(ref, constraints=True), ref.span), type=ref)

@@ -78,12 +78,12 @@ class _ChatBase(Cell):
     def soma_query_history_messages(self: Chat, room: Value) -> Value:
         """messages.values
         |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell:48"""
-        _value: Value = std.slot_query(self.messages, "values")
+        _messages: Value = std.slot_query(self.messages, "values")
 
         async def _step(m: Value) -> Value:
             return m["room"] == room and await self.get_status_async(m["id"]) != "expired"
 
-        return _value.filter(
+        return _messages.filter(
             Lambda("m", _step, batched=True),
             condition=std.Junction("&&", (std.Comparison(".room:String", "==", room), None)),
         ).requiring(

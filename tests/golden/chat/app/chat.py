@@ -62,7 +62,7 @@ class Chat(_ChatBase):
     )
     async def history(self, room: str) -> list[MessageView]:
         """on history(room: String) — app.cell:47"""
-        _value: Value = std.sort_by_keys(
+        _messages: Value = std.sort_by_keys(
             await self.soma_query_history_messages(room).run_async(),
             std.Order({}),
             (Lambda("m", lambda m: m["sent_ms"]), "asc"),
@@ -71,7 +71,7 @@ class Chat(_ChatBase):
         async def _step(m: Value) -> Value:
             return await self.view(m["id"])
 
-        return ops.typed(await std.map_async(_value, Lambda("m", _step, batched=True)))
+        return ops.typed(await std.map_async(_messages, Lambda("m", _step, batched=True)))
 
     @handler("room_list", http_route="GET /room_list", returns="List<Room>")
     async def room_list(self) -> list[Room]:

@@ -40,15 +40,15 @@ class Tests(_TestsBase):
         )
         _test.compare(ops.entry(_test.call(self.app.Chat, "seen", [id_]), "status"), "==", "read")
         try:
-            _outcome = ops.succeeded(_test.call(self.app.Chat, "deliver", [id_]))
+            _deliver_outcome = ops.succeeded(_test.call(self.app.Chat, "deliver", [id_]))
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.compare(_outcome.get("error"), "!=", None)
+            _deliver_outcome = ops.failed(_error)
+        _test.compare(_deliver_outcome.get("error"), "!=", None)
         try:
-            _outcome_2 = ops.succeeded(_test.call(self.app.Chat, "deliver", ["unknown"]))
+            _deliver_outcome_2 = ops.succeeded(_test.call(self.app.Chat, "deliver", ["unknown"]))
         except FAILURES as _error_2:
-            _outcome_2 = ops.failed(_error_2)
-        _test.compare(_outcome_2.get("error"), "!=", None)
+            _deliver_outcome_2 = ops.failed(_error_2)
+        _test.compare(_deliver_outcome_2.get("error"), "!=", None)
         _test.compare(_test.call(self.app.Chat, "people", []), "==", ["ann"])
         return None
 

@@ -26,7 +26,7 @@ class Inventory(_InventoryBase):
         if not ops.gt(quantity, 0):
             raise require_failed("receive at least one: constraint violated")
         self.stock.set(
-            item, ops.add(_value if (_value := self.stock.get(item)) is not None else 0, quantity)
+            item, ops.add(_stock if (_stock := self.stock.get(item)) is not None else 0, quantity)
         )
         return self.stock_of(item)
 
@@ -38,7 +38,7 @@ class Inventory(_InventoryBase):
         self.transition(order, "reserved")
         self.orders.set(order, {"order": order, "item": item, "quantity": quantity})
         self.stock.set(
-            item, ops.sub(_value if (_value := self.stock.get(item)) is not None else 0, quantity)
+            item, ops.sub(_stock if (_stock := self.stock.get(item)) is not None else 0, quantity)
         )
         return self.order_of(order)
 
@@ -57,8 +57,8 @@ class Inventory(_InventoryBase):
             ops.entry(reserved, "item"),
             ops.add(
                 (
-                    _value
-                    if (_value := self.stock.get(ops.entry(reserved, "item"))) is not None
+                    _stock
+                    if (_stock := self.stock.get(ops.entry(reserved, "item"))) is not None
                     else 0
                 ),
                 ops.entry(reserved, "quantity"),
@@ -79,7 +79,7 @@ class Inventory(_InventoryBase):
         """on stock_of(item: String) — app.cell:65"""
         return {
             "item": item,
-            "stock": _value if (_value := self.stock.get(item)) is not None else 0,
+            "stock": _stock if (_stock := self.stock.get(item)) is not None else 0,
         }
 
     @handler("report")
@@ -106,4 +106,4 @@ class Inventory(_InventoryBase):
 
     @invariant("stock", source="(stock.get(_key) ?? 0) >= 0")
     def _invariant_1(self, _slot_len: int, _slot_name: str, _key: str) -> Value:
-        return ops.ge(_value if (_value := self.stock.get(_key)) is not None else 0, 0)
+        return ops.ge(_stock if (_stock := self.stock.get(_key)) is not None else 0, 0)

@@ -25,11 +25,11 @@ class InventoryTests(_InventoryTestsBase):
     def _assert_4(self) -> tuple[Value, Value]:
         _mark = self.savepoint()
         try:
-            _outcome = ops.succeeded(self.app.Inventory.reserve("O2", "tea", 7))
+            _reserve_outcome = ops.succeeded(self.app.Inventory.reserve("O2", "tea", 7))
         except FAILURES as _error:
             self.rollback(_mark)
-            _outcome = ops.failed(_error)
-        return _outcome.get("error"), None
+            _reserve_outcome = ops.failed(_error)
+        return _reserve_outcome.get("error"), None
 
     @test_assert('get_status("O2") == "new"', op="==")
     def _assert_5(self) -> tuple[Value, Value]:
@@ -51,11 +51,11 @@ class InventoryTests(_InventoryTestsBase):
     def _assert_9(self) -> tuple[Value, Value]:
         _mark = self.savepoint()
         try:
-            _outcome = ops.succeeded(self.app.Inventory.release("O1"))
+            _release_outcome = ops.succeeded(self.app.Inventory.release("O1"))
         except FAILURES as _error:
             self.rollback(_mark)
-            _outcome = ops.failed(_error)
-        return _outcome.get("error"), None
+            _release_outcome = ops.failed(_error)
+        return _release_outcome.get("error"), None
 
     @test_assert('... == "reserved"', op="==")
     def _assert_10(self) -> tuple[Value, Value]:

@@ -117,12 +117,12 @@ class _JobQueueBase(Cell):
         """jobs.values |> find(j => get_status(j.id) == "queued") — app.cell:47"""
 
         def _soma_query() -> Value:
-            _value: Value = std.slot_query(self.jobs, "values")
+            _jobs: Value = std.slot_query(self.jobs, "values")
 
             async def _step(j: Value) -> Value:
                 return await self.get_status_async(j["id"]) == "queued"
 
-            return _value.find(
+            return _jobs.find(
                 Lambda("j", _step, batched=True),
                 condition=std.Comparison(".id|state:String", "==", "queued"),
             )
@@ -147,14 +147,13 @@ class _JobQueueBase(Cell):
     async def _rule_1(self: JobQueue, _id: str) -> Value:
         _holds = await self.get_status_async(_id) != "completed"
         if not _holds:
-            _value: Value
-            _subject: Value = await self.jobs.get(_id)
-            if _subject is None:
-                _value = None
+            _result: Value
+            _job: Value = await self.jobs.get(_id)
+            if _job is None:
+                _result = None
             else:
-                the_value = _subject
-                _value = ops.entry(the_value, "result")
-            _holds = _value is not None
+                _result = ops.entry(_job, "result")
+            _holds = _result is not None
         return _holds
 
     def soma_straight_job(self: JobQueue, soma_rows: std.Snapshot, id_: Value) -> Value:
@@ -166,11 +165,10 @@ class _JobQueueBase(Cell):
         return {"jobs": self.jobs.local.len(), "workers": self.workers.len()}
 
     def soma_straight_stored(self: JobQueue, soma_rows: std.Snapshot, id_: Value) -> Value:
-        _subject: Value = soma_rows[self.jobs].get(id_)
-        the_value = _subject
-        if the_value is None:
+        _job: Value = soma_rows[self.jobs].get(id_)
+        if _job is None:
             raise ops.rejected(404, f"unknown job {id_}")
-        return the_value
+        return _job
 
     def soma_keys_complete(
         self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None, result: Value = None

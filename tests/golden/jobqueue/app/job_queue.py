@@ -26,9 +26,7 @@ class JobQueue(_JobQueueBase):
     async def submit(self, new: NewJob) -> JobView:
         """on submit(new: NewJob) — app.cell:38"""
         id_: str = (
-            _value
-            if (_value := ops.entry(new, "id")) is not None
-            else f"J{await self.next_id_async()}"
+            _id if (_id := ops.entry(new, "id")) is not None else f"J{await self.next_id_async()}"
         )
         if await self.jobs.has(id_):
             raise ops.rejected(409, f"job {id_} already exists")
@@ -111,11 +109,10 @@ class JobQueue(_JobQueueBase):
     @handler("stored", "id: String", returns="Job")
     async def stored(self, id_: str) -> Job:
         """on stored(id: String) — app.cell:69"""
-        _subject: Value = await self.jobs.get(id_)
-        the_value = _subject
-        if the_value is None:
+        _job: Value = await self.jobs.get(id_)
+        if _job is None:
             raise ops.rejected(404, f"unknown job {id_}")
-        return ops.typed(the_value)
+        return ops.typed(_job)
 
     @handler("save", "row: Job", returns="JobView")
     async def save(self, row: Job) -> JobView:

@@ -21,7 +21,7 @@ class Tests(_TestsBase):
             ],
         )
         try:
-            _outcome = ops.succeeded(
+            _submit_outcome = ops.succeeded(
                 _test.call(
                     self.app.JobQueue,
                     "submit",
@@ -29,8 +29,8 @@ class Tests(_TestsBase):
                 )
             )
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.compare(_outcome.get("error"), "!=", None)
+            _submit_outcome = ops.failed(_error)
+        _test.compare(_submit_outcome.get("error"), "!=", None)
         _test.call(self.app.JobQueue, "claim", ["w1"])
         _test.call(self.app.JobQueue, "claim", ["w2"])
         _test.compare(
@@ -39,10 +39,10 @@ class Tests(_TestsBase):
             "w1",
         )
         try:
-            _outcome_2 = ops.succeeded(_test.call(self.app.JobQueue, "cancel", ["J1"]))
+            _cancel_outcome = ops.succeeded(_test.call(self.app.JobQueue, "cancel", ["J1"]))
         except FAILURES as _error_2:
-            _outcome_2 = ops.failed(_error_2)
-        _test.compare(_outcome_2.get("error"), "!=", None)
+            _cancel_outcome = ops.failed(_error_2)
+        _test.compare(_cancel_outcome.get("error"), "!=", None)
         return None
 
     @test_block("a failed job is retried, and finally expires")

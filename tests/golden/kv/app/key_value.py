@@ -39,19 +39,17 @@ class KeyValue(_KeyValueBase):
     @handler("read", "key: String")
     def read(self, key: str) -> Value:
         """on read(key: String) — app.cell:27"""
-        self.reads.set(
-            key, ops.add(_value if (_value := self.reads.get(key)) is not None else 0, 1)
-        )
+        self.reads.set(key, ops.add(_read if (_read := self.reads.get(key)) is not None else 0, 1))
         return (
-            _value_2
-            if (_value_2 := self.entries.get(key)) is not None
+            _entry
+            if (_entry := self.entries.get(key)) is not None
             else std.response(404, {"error": f"no entry {ops.text(key)}"})
         )
 
     @handler("write", "key: String", "value: Map", "expected: String")
     def write(self, key: str, value: dict[str, Value], expected: str) -> Value:
         """on write(key: String, value: Map, expected: String) — app.cell:33"""
-        current = _value if (_value := self.entries.get(key)) is not None else {"version": 0}
+        current = _entry if (_entry := self.entries.get(key)) is not None else {"version": 0}
         if expected is not None and ops.ne(std.to_int(expected), ops.entry(current, "version")):
             return std.response(
                 409,

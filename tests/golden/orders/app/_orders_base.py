@@ -135,14 +135,13 @@ class _OrdersBase(Cell):
     async def _rule_1(self: Orders, _id: str) -> Value:
         _holds = await self.get_status_async(_id) == "open"
         if not _holds:
-            _value: Value
-            _subject: Value = await self.orders.get(_id)
-            if _subject is None:
-                _value = None
+            _cents: Value
+            _order: Value = await self.orders.get(_id)
+            if _order is None:
+                _cents = None
             else:
-                the_value = _subject
-                _value = the_value["cents"]
-            _holds = (_value if _value is not None else 0) > 0
+                _cents = _order["cents"]
+            _holds = (_cents if _cents is not None else 0) > 0
         return _holds
 
     def soma_straight_mine(self: Orders, soma_rows: std.Snapshot, req: Value) -> Value:

@@ -44,21 +44,19 @@ class Orders(_OrdersBase):
     async def login(self, name: str, password: str) -> Profile:
         """on login(name: String, password: String) — app.cell:31"""
         known = await self.customers.get(name)
-        _value: Value
+        _hash: Value
         if known is None:
-            _value = None
+            _hash = None
         else:
-            the_value = known
-            _value = the_value["hash"]
-        if not await std.check_password(password, _value):
+            _hash = known["hash"]
+        if not await std.check_password(password, _hash):
             raise ops.rejected(401, "wrong name or password")
-        _value_2: Value
+        _roles: Value
         if known is None:
-            _value_2 = None
+            _roles = None
         else:
-            the_value_2 = known
-            _value_2 = the_value_2["roles"]
-        roles: list[Value] = _value_2 if _value_2 is not None else []
+            _roles = known["roles"]
+        roles: list[Value] = _roles if _roles is not None else []
         std.sign_in(name, roles)
         return ops.typed({"name": name, "roles": roles})
 
@@ -112,12 +110,12 @@ class Orders(_OrdersBase):
     @handler("mine", "req: Request", http_route="GET /mine", returns="List<OrderView>", user=True)
     async def mine(self, req: Value) -> list[OrderView]:
         """on mine(req: Request) — app.cell:53"""
-        _value: Value = await self.soma_query_mine_orders(req).run_async()
+        _orders: Value = await self.soma_query_mine_orders(req).run_async()
 
         async def _step(o: Value) -> Value:
             return await self.view(o["id"])
 
-        return ops.typed(await std.map_async(_value, Lambda("o", _step, batched=True)))
+        return ops.typed(await std.map_async(_orders, Lambda("o", _step, batched=True)))
 
     @handler(
         "cancel",
@@ -130,14 +128,13 @@ class Orders(_OrdersBase):
     async def cancel(self, req: Value, id_: str) -> OrderView:
         """on cancel(req: Request, id: String) — app.cell:56"""
         read_ahead.expect(self.soma_keys_cancel, req, id_)
-        _value: Value
-        _subject: Value = await self.orders.get(id_)
-        if _subject is None:
-            _value = None
+        _customer: Value
+        _order: Value = await self.orders.get(id_)
+        if _order is None:
+            _customer = None
         else:
-            the_value = _subject
-            _value = the_value["customer"]
-        if ops.ne(_value, ops.entry(req, "user")):
+            _customer = _order["customer"]
+        if ops.ne(_customer, ops.entry(req, "user")):
             raise ops.rejected(404, f"no order {id_}")
         return await self.advance(id_, "cancelled")
 

@@ -31,17 +31,19 @@ class Tests(_TestsBase):
             "ann",
         )
         try:
-            _outcome = ops.succeeded(_test.call(self.app.Orders, "login", ["ann", "coffee, black"]))
+            _login_outcome = ops.succeeded(
+                _test.call(self.app.Orders, "login", ["ann", "coffee, black"])
+            )
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.check(std.contains(_outcome.get("error"), "wrong name or password"))
+            _login_outcome = ops.failed(_error)
+        _test.check(std.contains(_login_outcome.get("error"), "wrong name or password"))
         try:
-            _outcome_2 = ops.succeeded(
+            _login_outcome_2 = ops.succeeded(
                 _test.call(self.app.Orders, "login", ["eve", "tea with milk"])
             )
         except FAILURES as _error_2:
-            _outcome_2 = ops.failed(_error_2)
-        _test.check(std.contains(_outcome_2.get("error"), "wrong name or password"))
+            _login_outcome_2 = ops.failed(_error_2)
+        _test.check(std.contains(_login_outcome_2.get("error"), "wrong name or password"))
         return None
 
     @test_block("customers have access only to their own orders")
@@ -63,12 +65,12 @@ class Tests(_TestsBase):
         _test.as_user("eve")
         _test.compare(_test.call(self.app.Orders, "mine", [_test.test_request()]), "==", [])
         try:
-            _outcome = ops.succeeded(
+            _cancel_outcome = ops.succeeded(
                 _test.call(self.app.Orders, "cancel", [_test.test_request(), id_])
             )
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.check(std.contains(_outcome.get("error"), "no order"))
+            _cancel_outcome = ops.failed(_error)
+        _test.check(std.contains(_cancel_outcome.get("error"), "no order"))
         return None
 
     @test_block("a refund needs a payment and a role")
@@ -93,10 +95,10 @@ class Tests(_TestsBase):
         _test.call(self.app.Orders, "paid", [event])
         _test.call(self.app.Orders, "paid", [event])
         try:
-            _outcome = ops.succeeded(_test.call(self.app.Orders, "refund", [event["order"]]))
+            _refund_outcome = ops.succeeded(_test.call(self.app.Orders, "refund", [event["order"]]))
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.compare(_outcome.get("error"), "!=", None)
+            _refund_outcome = ops.failed(_error)
+        _test.compare(_refund_outcome.get("error"), "!=", None)
         _test.as_user("bob", ["refunds"])
         _test.compare(
             ops.entry(_test.call(self.app.Orders, "refund", [event["order"]]), "status"),

@@ -63,27 +63,27 @@ class _PricingEngineBase(Cell):
 
     def soma_query_blotter_trades(self: PricingEngine) -> Value:
         """trades.keys |> map(trade) — app.cell:78"""
-        _value: Value = std.slot_query(self.trades, "keys")
+        _trades_keys: Value = std.slot_query(self.trades, "keys")
 
         async def _step(argument_1: Value) -> Value:
             return await self.trade(argument_1)
 
-        return _value.map(Lambda("argument 1", _step, batched=True))
+        return _trades_keys.map(Lambda("argument 1", _step, batched=True))
 
-    def soma_query_revalue_trades(self: PricingEngine, _input: Value) -> Value:
+    def soma_query_revalue_trades(self: PricingEngine, _blotter: Value) -> Value:
         """blotter() |> filter(t => t.status == "pending" || t.status == "confirmed") — app.cell:84"""
-        return std.as_query(_input).filter(
+        return std.as_query(_blotter).filter(
             Lambda("t", lambda t: t["status"] == "pending" or t["status"] == "confirmed")
         )
 
     def soma_query_blotter_trades_2(self: PricingEngine) -> Value:
         """trades.keys |> map(trade) — app.cell:78"""
-        _value: Value = std.slot_query(self.trades, "keys")
+        _trades_keys: Value = std.slot_query(self.trades, "keys")
 
         async def _step(argument_1: Value) -> Value:
             return await self.trade(argument_1)
 
-        return _value.map(Lambda("argument 1", _step, batched=True))
+        return _trades_keys.map(Lambda("argument 1", _step, batched=True))
 
     def soma_query_blotter_trades_straight(self: PricingEngine, soma_rows: Value) -> Value:
         """trades.keys |> map(trade) — app.cell:78"""
@@ -99,8 +99,8 @@ class _PricingEngineBase(Cell):
         if found is None:
             raise ops.rejected(404, f"unknown trade {id_}")
         mark: float = (
-            _value
-            if (_value := self.price_cache.get(found["symbol"])) is not None
+            _price_cache
+            if (_price_cache := self.price_cache.get(found["symbol"])) is not None
             else found["price"]
         )
         profit: float = ops.mul(found["quantity"], mark - found["price"])

@@ -89,8 +89,8 @@ class PricingEngine(_PricingEngineBase):
         if found is None:
             raise ops.rejected(404, f"unknown trade {id_}")
         mark: float = (
-            _value
-            if (_value := self.price_cache.get(found["symbol"])) is not None
+            _price_cache
+            if (_price_cache := self.price_cache.get(found["symbol"])) is not None
             else found["price"]
         )
         profit: float = ops.mul(found["quantity"], mark - found["price"])
@@ -133,22 +133,20 @@ class PricingEngine(_PricingEngineBase):
         ):
             if preempt.due:
                 preempt.poll()
-            _value: Value
-            _subject: Value = await self.greeks.get(t["symbol"])
-            if _subject is None:
-                _value = None
+            _delta: Value
+            _greek: Value = await self.greeks.get(t["symbol"])
+            if _greek is None:
+                _delta = None
             else:
-                the_value = _subject
-                _value = the_value["delta"]
-            delta: int = (_value if _value is not None else 0) + t["quantity"]
-            _value_2: Value
-            _subject_2: Value = await self.greeks.get(t["symbol"])
-            if _subject_2 is None:
-                _value_2 = None
+                _delta = _greek["delta"]
+            delta: int = (_delta if _delta is not None else 0) + t["quantity"]
+            _exposure: Value
+            _greek_2: Value = await self.greeks.get(t["symbol"])
+            if _greek_2 is None:
+                _exposure = None
             else:
-                the_value_2 = _subject_2
-                _value_2 = the_value_2["exposure"]
-            exposure: float = (_value_2 if _value_2 is not None else 0.0) + t["value"]
+                _exposure = _greek_2["exposure"]
+            exposure: float = (_exposure if _exposure is not None else 0.0) + t["value"]
             await self.greeks.set(
                 t["symbol"],
                 self.app.codecs.checked(

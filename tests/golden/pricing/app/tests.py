@@ -65,10 +65,10 @@ class Tests(_TestsBase):
         _test.call(self.app.PricingEngine, "execute", ["T1"])
         _test.call(self.app.PricingEngine, "reject", ["T1"])
         try:
-            _outcome = ops.succeeded(_test.call(self.app.PricingEngine, "cancel", ["T1"]))
+            _cancel_outcome = ops.succeeded(_test.call(self.app.PricingEngine, "cancel", ["T1"]))
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.compare(_outcome.get("error"), "!=", None)
+            _cancel_outcome = ops.failed(_error)
+        _test.compare(_cancel_outcome.get("error"), "!=", None)
         _test.call(self.app.PricingEngine, "retry", ["T1"])
         _test.compare(
             ops.entry(_test.call(self.app.PricingEngine, "settle", ["T1"]), "status"),
@@ -80,10 +80,10 @@ class Tests(_TestsBase):
     @test_block("a rejected call changes nothing")
     def _test_3(self, _test: Value) -> Value:
         try:
-            _outcome = ops.succeeded(_test.call(self.app.PricingEngine, "confirm", ["T1"]))
+            _confirm_outcome = ops.succeeded(_test.call(self.app.PricingEngine, "confirm", ["T1"]))
         except FAILURES as _error:
-            _outcome = ops.failed(_error)
-        _test.compare(_outcome.get("error"), "!=", None)
+            _confirm_outcome = ops.failed(_error)
+        _test.compare(_confirm_outcome.get("error"), "!=", None)
         _test.compare(
             ops.entry(
                 _test.call(
@@ -103,7 +103,7 @@ class Tests(_TestsBase):
             "pending",
         )
         try:
-            _outcome_2 = ops.succeeded(
+            _book_trade_outcome = ops.succeeded(
                 _test.call(
                     self.app.PricingEngine,
                     "book_trade",
@@ -117,6 +117,6 @@ class Tests(_TestsBase):
                 )
             )
         except FAILURES as _error_2:
-            _outcome_2 = ops.failed(_error_2)
-        _test.compare(_outcome_2.get("error"), "!=", None)
+            _book_trade_outcome = ops.failed(_error_2)
+        _test.compare(_book_trade_outcome.get("error"), "!=", None)
         return None

@@ -197,20 +197,19 @@ class _AccountsBase(Cell):
 
     def soma_query_user_with_accounts(self: Accounts, address: Value) -> Value:
         """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell:191"""
-        _value_2: Value = std.slot_query(self.accounts, "keys")
+        _accounts_keys: Value = std.slot_query(self.accounts, "keys")
 
         async def _step(user: Value) -> Value:
-            _value: Value
-            _subject: Value = await self.accounts.get(user)
-            if _subject is None:
-                _value = None
+            _email: Value
+            _account: Value = await self.accounts.get(user)
+            if _account is None:
+                _email = None
             else:
-                the_value = _subject
-                _value = the_value["email"]
-            return ops.eq(_value, address)
+                _email = _account["email"]
+            return ops.eq(_email, address)
 
         return (
-            _value_2.filter(Lambda("user", _step, batched=True))
+            _accounts_keys.filter(Lambda("user", _step, batched=True))
             .joining(
                 std.Join(
                     "|key:String",
@@ -257,21 +256,19 @@ class _AccountsBase(Cell):
         )
 
     def soma_straight_account_of(self: Accounts, soma_rows: std.Snapshot, user: Value) -> Value:
-        _subject: Value = soma_rows[self.accounts].get(user)
-        the_value = _subject
-        if the_value is None:
+        _account: Value = soma_rows[self.accounts].get(user)
+        if _account is None:
             raise ops.rejected(401, "This account no longer exists.")
-        return the_value
+        return _account
 
     def soma_straight_email_of(self: Accounts, soma_rows: std.Snapshot, user: Value) -> Value:
-        _value: Value
-        _subject: Value = soma_rows[self.accounts].get(user)
-        if _subject is None:
-            _value = None
+        _email: Value
+        _account: Value = soma_rows[self.accounts].get(user)
+        if _account is None:
+            _email = None
         else:
-            the_value = _subject
-            _value = the_value["email"]
-        return _value if _value is not None else ""
+            _email = _account["email"]
+        return _email if _email is not None else ""
 
     def soma_keys_mail_link_done(
         self: Accounts, soma_keys: read_ahead.KeyCollector, email: Value = None, hash_: Value = None

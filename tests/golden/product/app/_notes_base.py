@@ -321,44 +321,36 @@ class _NotesBase(Cell):
         )
 
     async def _rule_1(self: Notes, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(id_: Value) -> Value:
             note = await self.notes.get(id_)
             return note is None or note["id"] == id_
 
-        return await std.all_async(_value, Lambda("id", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
     async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(_row_key: Value) -> Value:
             old: Value = _soma_old
             new = await self.notes.get(_row_key)
             return old is None or new is None or ops.eq(new["author"], old["author"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_11])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_11])
         )
 
     async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(orgs_referrer: Value) -> Value:
             return await self.app.Orgs.orgs.has(orgs_referrer["org"])
 
-        return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
     async def _rule_4(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.notes.get(_row_key)
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_13])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_13])
         )
 
     @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
@@ -385,11 +377,10 @@ class _NotesBase(Cell):
         return {"items": items, "total": total, "has_more": total > page * 20}
 
     def soma_straight_show_note(self: Notes, soma_rows: std.Snapshot, id_: Value) -> Value:
-        _subject: Value = soma_rows[self.notes].get(id_)
-        the_value = _subject
-        if the_value is None:
+        _note: Value = soma_rows[self.notes].get(id_)
+        if _note is None:
             raise ops.rejected(404, "There is no such note.")
-        return the_value
+        return _note
 
     def soma_straight__policy_0_notes(
         self: Notes, soma_rows: std.Snapshot, caller: Value, _row_key: Value, _own_row: Value

@@ -602,27 +602,25 @@ class _OrgsBase(Cell):
 
         def _condition(caller: Value) -> Value:
             async def _operand() -> Value:
-                _value_2: Value
-                _subject: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
-                if _subject is None:
-                    _value_2 = None
+                _email: Value
+                _account: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+                if _account is None:
+                    _email = None
                 else:
-                    the_value = _subject
-                    _value_2 = the_value["email"]
-                return _value_2
+                    _email = _account["email"]
+                return _email
 
             return std.Junction("||", (std.Comparison(".email:String", "==", _operand), None))
 
         def _condition_2(caller: Value, _row_key: Value, i: Value) -> Value:
             async def _operand_2() -> Value:
-                _value_3: Value
-                _subject_2: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
-                if _subject_2 is None:
-                    _value_3 = None
+                _email_2: Value
+                _account_2: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+                if _account_2 is None:
+                    _email_2 = None
                 else:
-                    the_value = _subject_2
-                    _value_3 = the_value["email"]
-                return _value_3
+                    _email_2 = _account_2["email"]
+                return _email_2
 
             async def _operand_3() -> Value:
                 return await self.is_admin(i["org"], ops.entry(caller, "user"))
@@ -665,14 +663,14 @@ class _OrgsBase(Cell):
     def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
         """invitations.values
         |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:91"""
-        _value_2: Value = std.slot_query(
+        _invitations: Value = std.slot_query(
             self.invitations, "values", self.soma_query_policies_of_invitations()
         )
 
         async def _step_2(i: Value) -> Value:
             return i["org"] == org and await self.is_admin(org, ops.typed(i["sender"]))
 
-        return _value_2.filter(
+        return _invitations.filter(
             Lambda("i", _step_2, batched=True),
             condition=std.Junction("&&", (std.Comparison(".org:Int", "==", org), None)),
         ).joining(
@@ -807,31 +805,29 @@ class _OrgsBase(Cell):
 
         def _condition(caller: Value) -> Value:
             def _operand() -> Value:
-                _value: Value
-                _subject: Value = soma_rows[self.app.Accounts.accounts].get(
+                _email: Value
+                _account: Value = soma_rows[self.app.Accounts.accounts].get(
                     ops.entry(caller, "user")
                 )
-                if _subject is None:
-                    _value = None
+                if _account is None:
+                    _email = None
                 else:
-                    the_value = _subject
-                    _value = the_value["email"]
-                return _value
+                    _email = _account["email"]
+                return _email
 
             return std.Junction("||", (std.Comparison(".email:String", "==", _operand), None))
 
         def _condition_2(caller: Value, _row_key: Value, i: Value) -> Value:
             def _operand_2() -> Value:
-                _value_2: Value
-                _subject_2: Value = soma_rows[self.app.Accounts.accounts].get(
+                _email_2: Value
+                _account_2: Value = soma_rows[self.app.Accounts.accounts].get(
                     ops.entry(caller, "user")
                 )
-                if _subject_2 is None:
-                    _value_2 = None
+                if _account_2 is None:
+                    _email_2 = None
                 else:
-                    the_value = _subject_2
-                    _value_2 = the_value["email"]
-                return _value_2
+                    _email_2 = _account_2["email"]
+                return _email_2
 
             return std.Exact(
                 std.Junction(
@@ -920,26 +916,20 @@ class _OrgsBase(Cell):
         )
 
     async def _rule_1(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(id_: Value) -> Value:
             o = await self.orgs.get(id_)
             return o is None or o["id"] == id_
 
-        return await std.all_async(_value, Lambda("id", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
     async def _rule_2(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(key: Value) -> Value:
             m = await self.members.get(key)
             return m is None or ops.eq(key, [m["org"], m["user"]])
 
-        return await std.all_async(_value, Lambda("key", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("key", _step, batched=True))
 
     async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(id_: Value) -> Value:
             o = await self.orgs.get(id_)
             return o is None or (
@@ -947,65 +937,54 @@ class _OrgsBase(Cell):
             )
 
         return await std.all_async(
-            _value, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_46])
+            _soma_rows, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_46])
         )
 
     async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(accounts_referrer: Value) -> Value:
             return ops.entry(
                 accounts_referrer, "owner"
             ) is None or await self.app.Accounts.accounts.has(ops.entry(accounts_referrer, "owner"))
 
-        return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
     async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(orgs_referrer: Value) -> Value:
             return await self.orgs.has(orgs_referrer["org"])
 
-        return await std.all_async(_value, Lambda("orgs_referrer", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
     async def _rule_6(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(accounts_referrer: Value) -> Value:
             return await self.app.Accounts.accounts.has(accounts_referrer["user"])
 
-        return await std.all_async(_value, Lambda("accounts_referrer", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
     async def _rule_7(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.invitations.get(_row_key)
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _value, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_50])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_50])
         )
 
     async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
-        _value: Value = _soma_rows
-
         async def _step(_own_key: Value) -> Value:
             _own_row = await self.members.get(_own_key)
             return _own_row is None or _own_row["org"] == ops.index(_own_key, 0)
 
-        return await std.all_async(_value, Lambda("_own_key", _step, batched=True))
+        return await std.all_async(_soma_rows, Lambda("_own_key", _step, batched=True))
 
     @handler("_tenant_role", "caller: Request", "org: Int")
     async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
         """on _tenant_role(caller: Request, org: Int) — orgs.cell:36"""
-        _subject: Value = await self.members.get([org, ops.entry(caller, "user")])
-        if _subject is None:
+        _member: Value = await self.members.get([org, ops.entry(caller, "user")])
+        if _member is None:
             return None
         else:
-            the_value = _subject
-            return the_value["role"]
+            return _member["role"]
 
     @handler("_policy_1_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
     async def _policy_1_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
@@ -1031,24 +1010,22 @@ class _OrgsBase(Cell):
         read_ahead.expect(self.soma_keys__policy_3_members, caller, _row_key, m)
         _holds = ops.eq(m["user"], ops.entry(caller, "user"))
         if _holds:
-            _value: Value
-            _value_3 = m["org"]
-            _value_2: Value
-            _subject: Value = await self.app.Accounts.accounts.get(m["user"])
-            if _subject is None:
-                _value_2 = None
+            _role: Value
+            _org = m["org"]
+            _email: Value
+            _account: Value = await self.app.Accounts.accounts.get(m["user"])
+            if _account is None:
+                _email = None
             else:
-                the_value = _subject
-                _value_2 = the_value["email"]
-            _subject_2: Value = await self.invitations.get(
-                [_value_3, _value_2 if _value_2 is not None else ""]
+                _email = _account["email"]
+            _invitation: Value = await self.invitations.get(
+                [_org, _email if _email is not None else ""]
             )
-            if _subject_2 is None:
-                _value = None
+            if _invitation is None:
+                _role = None
             else:
-                the_value_2 = _subject_2
-                _value = the_value_2["role"]
-            _holds = ops.eq(_value, m["role"])
+                _role = _invitation["role"]
+            _holds = ops.eq(_role, m["role"])
         return ops.typed(_holds)
 
     @handler(
@@ -1085,16 +1062,15 @@ class _OrgsBase(Cell):
     ) -> bool:
         """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:53"""
         read_ahead.expect(self.soma_keys__policy_7_invitations, caller, _row_key, i)
-        _value_2: Value = i["email"]
-        _value: Value
-        _subject: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
-        if _subject is None:
-            _value = None
+        _email_2: Value = i["email"]
+        _email: Value
+        _account: Value = await self.app.Accounts.accounts.get(ops.entry(caller, "user"))
+        if _account is None:
+            _email = None
         else:
-            the_value = _subject
-            _value = the_value["email"]
+            _email = _account["email"]
         return ops.typed(
-            ops.eq(_value_2, _value) or await self.is_admin(i["org"], ops.entry(caller, "user"))
+            ops.eq(_email_2, _email) or await self.is_admin(i["org"], ops.entry(caller, "user"))
         )
 
     @handler(
@@ -1128,14 +1104,13 @@ class _OrgsBase(Cell):
     def soma_straight_is_admin(
         self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
     ) -> Value:
-        _value: Value
-        _subject: Value = soma_rows[self.members].get([org, user])
-        if _subject is None:
-            _value = None
+        _role: Value
+        _member: Value = soma_rows[self.members].get([org, user])
+        if _member is None:
+            _role = None
         else:
-            the_value = _subject
-            _value = the_value["role"]
-        return ops.eq(_value, Variant("Role", "Admin"))
+            _role = _member["role"]
+        return ops.eq(_role, Variant("Role", "Admin"))
 
     def soma_straight_my_orgs(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
         return [
@@ -1170,18 +1145,15 @@ class _OrgsBase(Cell):
         )
 
     def soma_straight_my_invitations(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
-        email_in_parts = self.app.Accounts.soma_straight_account_of(
-            soma_rows, ops.entry(req, "user")
-        )
-        email = email_in_parts["email"]
+        _account_of = self.app.Accounts.soma_straight_account_of(soma_rows, ops.entry(req, "user"))
+        email = _account_of["email"]
         return self.soma_query_my_invitations(email).run()
 
     def soma_straight_visible_org(self: Orgs, soma_rows: std.Snapshot, id_: Value) -> Value:
-        _subject: Value = soma_rows[self.orgs].get(id_)
-        the_value = _subject
-        if the_value is None:
+        _org: Value = soma_rows[self.orgs].get(id_)
+        if _org is None:
             raise ops.rejected(404, "There is no such organisation.")
-        return the_value
+        return _org
 
     def soma_straight__policy_2_members(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, key: Value, m: Value
@@ -1191,15 +1163,14 @@ class _OrgsBase(Cell):
     def soma_straight__policy_7_invitations(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, _row_key: Value, i: Value
     ) -> Value:
-        _value_2: Value = i["email"]
-        _value: Value
-        _subject: Value = soma_rows[self.app.Accounts.accounts].get(ops.entry(caller, "user"))
-        if _subject is None:
-            _value = None
+        _email_2: Value = i["email"]
+        _email: Value
+        _account: Value = soma_rows[self.app.Accounts.accounts].get(ops.entry(caller, "user"))
+        if _account is None:
+            _email = None
         else:
-            the_value = _subject
-            _value = the_value["email"]
-        return ops.eq(_value_2, _value) or self.soma_straight_is_admin(
+            _email = _account["email"]
+        return ops.eq(_email_2, _email) or self.soma_straight_is_admin(
             soma_rows, i["org"], ops.entry(caller, "user")
         )
 

@@ -69,10 +69,12 @@ class Accounts(_AccountsBase):
         """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:54"""
         if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
             raise ops.rejected(400, "The link is used up or has expired.")
-        user: Value = _value if (_value := await self.user_with(email)) is not None else std.uuid()
+        user: Value = (
+            _user_with if (_user_with := await self.user_with(email)) is not None else std.uuid()
+        )
         known: Value = (
-            _value_2
-            if (_value_2 := await self.accounts.get(user)) is not None
+            _account
+            if (_account := await self.accounts.get(user)) is not None
             else {"joined": std.utc_now()}
         )
         await self.accounts.set(
@@ -104,15 +106,14 @@ class Accounts(_AccountsBase):
     )
     async def login(self, req: Value, email: str, password: str) -> Profile:
         """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:68"""
-        user: Value = _value if (_value := await self.user_with(email)) is not None else ""
-        _value_2: Value
-        _subject: Value = await self.accounts.get(user)
-        if _subject is None:
-            _value_2 = None
+        user: Value = _user_with if (_user_with := await self.user_with(email)) is not None else ""
+        _password_hash: Value
+        _account: Value = await self.accounts.get(user)
+        if _account is None:
+            _password_hash = None
         else:
-            the_value = _subject
-            _value_2 = the_value["password_hash"]
-        if not await std.check_password(password, _value_2):
+            _password_hash = _account["password_hash"]
+        if not await std.check_password(password, _password_hash):
             raise ops.rejected(401, "The address or the password is wrong.")
         return await self.start_session(req, user)
 
@@ -225,21 +226,19 @@ class Accounts(_AccountsBase):
     async def change_email(self, req: Value, email: str, token: str) -> Profile:
         """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell:121"""
         change = await self.email_changes.get(ops.entry(req, "user"))
-        _value: Value
+        _email: Value
         if change is None:
-            _value = None
+            _email = None
         else:
-            the_value = change
-            _value = the_value["email"]
-        _holds = ops.eq(_value, email)
+            _email = change["email"]
+        _holds = ops.eq(_email, email)
         if _holds:
-            _value_2: Value
+            _token_hash: Value
             if change is None:
-                _value_2 = None
+                _token_hash = None
             else:
-                the_value_2 = change
-                _value_2 = the_value_2["token_hash"]
-            _holds = ops.eq(_value_2, std.sha256(token))
+                _token_hash = change["token_hash"]
+            _holds = ops.eq(_token_hash, std.sha256(token))
         if not _holds:
             raise ops.rejected(400, "The link is used up, has expired or is for another account.")
         if await self.user_with(email) is not None:
@@ -265,8 +264,8 @@ class Accounts(_AccountsBase):
     )
     async def delete_account(self, req: Value, password: str) -> Value:
         """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell:134"""
-        email_in_parts = await self.reauthenticate(ops.entry(req, "user"), password)
-        email = email_in_parts["email"]
+        _reauthenticate = await self.reauthenticate(ops.entry(req, "user"), password)
+        email = _reauthenticate["email"]
         await self.emit_async("account_closing", ops.entry(req, "user"))
         await self.emit_async("address_released", email)
         await self.accounts.delete(ops.entry(req, "user"))
@@ -275,9 +274,9 @@ class Accounts(_AccountsBase):
     @handler("start_session", "req: Request", "user: String", returns="Profile")
     async def start_session(self, req: Value, user: str) -> Profile:
         """on start_session(req: Request, user: String) — accounts.cell:145"""
-        email_joined_in_parts = await self.account_of(user)
-        email = email_joined_in_parts["email"]
-        joined = email_joined_in_parts["joined"]
+        _account_of = await self.account_of(user)
+        email = _account_of["email"]
+        joined = _account_of["joined"]
         is_operator: bool = any(
             ops.eq(std.lowercase(address), email)
             for address in preempt.paced(self.app.settings.read("OPERATORS"))
@@ -296,13 +295,10 @@ class Accounts(_AccountsBase):
     @handler("end_sessions", "email: String")
     async def end_sessions(self, email: str) -> Value:
         """on end_sessions(email: String) — accounts.cell:161"""
-        _value: Value
-        _subject: Value = await self.user_with(email)
-        the_value = _subject
-        if the_value is None:
+        _user_with: Value = await self.user_with(email)
+        if _user_with is None:
             raise ops.rejected(404, "No account has this address.")
-        _value = the_value
-        std.sign_out(_value)
+        std.sign_out(_user_with)
         return None
 
     @handler("reauthenticate", "user: String", "password: String", returns="Account")
@@ -347,23 +343,21 @@ class Accounts(_AccountsBase):
     @handler("account_of", "user: String", returns="Account")
     async def account_of(self, user: str) -> Account:
         """on account_of(user: String) — accounts.cell:183"""
-        _subject: Value = await self.accounts.get(user)
-        the_value = _subject
-        if the_value is None:
+        _account: Value = await self.accounts.get(user)
+        if _account is None:
             raise ops.rejected(401, "This account no longer exists.")
-        return ops.typed(the_value)
+        return ops.typed(_account)
 
     @handler("email_of", "user: String", returns="String")
     async def email_of(self, user: str) -> str:
         """on email_of(user: String) — accounts.cell:186"""
-        _value: Value
-        _subject: Value = await self.accounts.get(user)
-        if _subject is None:
-            _value = None
+        _email: Value
+        _account: Value = await self.accounts.get(user)
+        if _account is None:
+            _email = None
         else:
-            the_value = _subject
-            _value = the_value["email"]
-        return ops.typed(_value if _value is not None else "")
+            _email = _account["email"]
+        return ops.typed(_email if _email is not None else "")
 
     @handler("user_with", "email: String", returns="String?")
     async def user_with(self, email: str) -> str | None:

@@ -20,7 +20,9 @@ class Mail(_MailBase):
             else self.app.settings.read("SITE_URL")
         )
         link = ops.add(site, path)
-        server: Value = _value if (_value := self.app.settings.read("MAIL_URL")) is not None else ""
+        server: Value = (
+            _mail_url if (_mail_url := self.app.settings.read("MAIL_URL")) is not None else ""
+        )
         if ops.eq(server, ""):
             std.print(
                 f"Mail to {ops.text(to)}: {ops.text(subject)}. {ops.text(text)} {ops.text(link)}"
@@ -30,8 +32,8 @@ class Mail(_MailBase):
             std.split(ops.index(std.split(self.app.settings.read("SITE_URL"), "/"), 2), ":"), 0
         )
         sender: Value = (
-            _value_2
-            if (_value_2 := self.app.settings.read("MAIL_FROM")) is not None
+            _mail_from
+            if (_mail_from := self.app.settings.read("MAIL_FROM")) is not None
             else f"no-reply@{ops.text(host)}"
         )
         html: Value = std.markup(

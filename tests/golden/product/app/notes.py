@@ -50,11 +50,10 @@ class Notes(_NotesBase):
     @handler("show_note", "id: Int", http_route="GET /api/notes/{id}", returns="Note", user=True)
     async def show_note(self, id_: int) -> Note:
         """on show_note(id: Int) — main.cell:65"""
-        _subject: Value = await self.notes.get(id_)
-        the_value = _subject
-        if the_value is None:
+        _note: Value = await self.notes.get(id_)
+        if _note is None:
             raise ops.rejected(404, "There is no such note.")
-        return ops.typed(the_value)
+        return ops.typed(_note)
 
     @handler(
         "edit_note",
@@ -69,7 +68,7 @@ class Notes(_NotesBase):
         stored = await self.show_note(id_)
         expected: Value = std.merge(
             std.with_(stored),
-            std.with_(_value if (_value := ops.entry(edit, "seen")) is not None else {}),
+            std.with_(_seen if (_seen := ops.entry(edit, "seen")) is not None else {}),
         )
         if ops.ne(stored, expected):
             raise ops.rejected(409, "Somebody else has changed this note.")

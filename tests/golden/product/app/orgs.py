@@ -30,14 +30,13 @@ class Orgs(_OrgsBase):
     @handler("is_admin", "org: Int", "user: String", returns="Bool")
     async def is_admin(self, org: int, user: str) -> bool:
         """on is_admin(org: Int, user: String) — orgs.cell:39"""
-        _value: Value
-        _subject: Value = await self.members.get([org, user])
-        if _subject is None:
-            _value = None
+        _role: Value
+        _member: Value = await self.members.get([org, user])
+        if _member is None:
+            _role = None
         else:
-            the_value = _subject
-            _value = the_value["role"]
-        return ops.typed(ops.eq(_value, Variant("Role", "Admin")))
+            _role = _member["role"]
+        return ops.typed(ops.eq(_role, Variant("Role", "Admin")))
 
     @handler(
         "create_org",
@@ -76,18 +75,18 @@ class Orgs(_OrgsBase):
     @handler("my_orgs", "req: Request", http_route="GET /api/orgs", returns="List<Org>", user=True)
     async def my_orgs(self, req: Value) -> list[Org]:
         """on my_orgs(req: Request) — orgs.cell:79"""
-        _value: Value = await self.soma_query_my_orgs_members(req).run_async()
+        _members: Value = await self.soma_query_my_orgs_members(req).run_async()
 
         async def _step(m: Value) -> Value:
             return await self.visible_org(m["org"])
 
-        return ops.typed(await std.map_async(_value, Lambda("m", _step, batched=True)))
+        return ops.typed(await std.map_async(_members, Lambda("m", _step, batched=True)))
 
     @handler("team", "org: Int", http_route="GET /api/orgs/{org}", returns="Team", user=True)
     async def team(self, org: int) -> Team:
         """on team(org: Int) — orgs.cell:84"""
-        _value_2: Value = await self.visible_org(org)
-        _value: Value = await self.soma_query_team_members(org).run_async()
+        _visible_org: Value = await self.visible_org(org)
+        _members: Value = await self.soma_query_team_members(org).run_async()
 
         async def _step(m: Value) -> Value:
             return std.with_(m, "email", await self.app.Accounts.email_of(ops.typed(m["user"])))
@@ -95,10 +94,10 @@ class Orgs(_OrgsBase):
         return ops.typed(
             self.app.codecs.returned(
                 std.with_(
-                    _value_2,
+                    _visible_org,
                     "members",
                     std.sort_by_keys(
-                        await std.map_async(_value, Lambda("m", _step, batched=True)),
+                        await std.map_async(_members, Lambda("m", _step, batched=True)),
                         std.Order({"email": "String"}),
                         ("email", "asc"),
                     ),
@@ -194,7 +193,9 @@ class Orgs(_OrgsBase):
         if await self.is_member(
             org,
             ops.typed(
-                _value if (_value := await self.app.Accounts.user_with(guest)) is not None else ""
+                _user_with
+                if (_user_with := await self.app.Accounts.user_with(guest)) is not None
+                else ""
             ),
         ):
             raise ops.rejected(409, "This user is a member already.")
@@ -235,8 +236,8 @@ class Orgs(_OrgsBase):
     )
     async def my_invitations(self, req: Value) -> list[Invitation]:
         """on my_invitations(req: Request) — orgs.cell:137"""
-        email_in_parts = await self.app.Accounts.account_of(ops.entry(req, "user"))
-        email = email_in_parts["email"]
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
         return ops.typed(await self.soma_query_my_invitations(email).run_async())
 
     @handler(
@@ -249,8 +250,8 @@ class Orgs(_OrgsBase):
     )
     async def accept(self, req: Value, org: int) -> Value:
         """on accept(req: Request, org: Int) — orgs.cell:143"""
-        email_in_parts = await self.app.Accounts.account_of(ops.entry(req, "user"))
-        email = email_in_parts["email"]
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
         invitation = await self.invitations.get([org, email])
         if invitation is None:
             raise ops.rejected(404, "The invitation has expired.")
@@ -339,24 +340,22 @@ class Orgs(_OrgsBase):
     @handler("visible_org", "id: Int", returns="Org")
     async def visible_org(self, id_: int) -> Org:
         """on visible_org(id: Int) — orgs.cell:182"""
-        _subject: Value = await self.orgs.get(id_)
-        the_value = _subject
-        if the_value is None:
+        _org: Value = await self.orgs.get(id_)
+        if _org is None:
             raise ops.rejected(404, "There is no such organisation.")
-        return ops.typed(the_value)
+        return ops.typed(_org)
 
     @handler("owned_org", "org: Int", "user: String", returns="Org")
     async def owned_org(self, org: int, user: str) -> Org:
         """on owned_org(org: Int, user: String) — orgs.cell:184"""
         read_ahead.expect(self.soma_keys_owned_org, org, user)
-        _value: Value
-        _subject: Value = await self.orgs.get(org)
-        if _subject is None:
-            _value = None
+        _owner: Value
+        _org: Value = await self.orgs.get(org)
+        if _org is None:
+            _owner = None
         else:
-            the_value = _subject
-            _value = ops.entry(the_value, "owner")
-        if ops.ne(_value, user):
+            _owner = ops.entry(_org, "owner")
+        if ops.ne(_owner, user):
             raise ops.rejected(403, "Only the owner can do this.")
         return await self.visible_org(org)
 
@@ -364,7 +363,9 @@ class Orgs(_OrgsBase):
     async def member_with(self, org: int, email: str) -> str:
         """on member_with(org: Int, email: String) — orgs.cell:189"""
         user: Value = (
-            _value if (_value := await self.app.Accounts.user_with(email)) is not None else ""
+            _user_with
+            if (_user_with := await self.app.Accounts.user_with(email)) is not None
+            else ""
         )
         if not await self.is_member(org, user):
             raise ops.rejected(404, "There is no such member.")
