@@ -10,8 +10,12 @@ from somart.core.base import limits
 
 @pytest.fixture
 def statements(monkeypatch):
-    """Counts by database the statements that are not a node's periodic work."""
-    from somart.postgres.store.connections.connection import Connection
+    """Counts by database the statements that are not a node's periodic work.
+
+    Nor does a connection's first preparation of a query count. A call that coincides with a poll of
+    the feed gets another connection than the last call, and prepares its queries again.
+    """
+    from somart.postgres.store.connections.connection import Connection, Prepare
 
     async def idle(*_):
         await trio.sleep_forever()
@@ -22,10 +26,15 @@ def statements(monkeypatch):
         "somart.postgres.sharded.databases.Databases._recover_forever",
     ):
         monkeypatch.setattr(work, idle)
-    counts, send = Counter(), Connection._send
+    counts, prepared, send = Counter(), set(), Connection._send
 
     async def counting(self, sent):
-        counts[self._url.secret] += sum("soma.feed" not in one.sql for one in sent)
+        first_time = {(self, one.sql) for one in sent if type(one) is Prepare} - prepared
+        prepared.update(first_time)
+        counted = [one.sql for one in sent if (self, one.sql) not in first_time]
+        if first_time:  # a commit limits the time for which preparing may wait
+            counted = [sql for sql in counted if not sql.startswith("set local lock_timeout")]
+        counts[self._url.secret] += sum("soma.feed" not in sql for sql in counted)
         await send(self, sent)
 
     monkeypatch.setattr(Connection, "_send", counting)

@@ -26,7 +26,7 @@ def test_statements_of_a_write_do_not_depend_on_waiting_runs(database_url, state
         """Return the statements of a write to each slot, for a key that no run awaits."""
         counts = {}
         for handler in ("note", "pay"):
-            await bank(handler, first)  # prepares the statements
+            await bank(handler, first)  # fills the cache
             statements.clear()
             await bank(handler, first - 1)
             counts[handler] = statements.total()
@@ -42,5 +42,20 @@ def test_statements_of_a_write_do_not_depend_on_waiting_runs(database_url, state
             assert await costs(bank, -30) == without_runs
         assert without_runs["note"] == without_workflow["note"] > 0
         assert without_runs["pay"] <= without_workflow["pay"] + 1  # the lookup of its watches
+
+    run(test)
+
+
+def test_the_count_of_statements_does_not_depend_on_the_connection(database_url, statements):
+    async def test():
+        async with node([database_url], PROGRAM) as bank:
+            await bank("note", 0)
+            counts = []
+            for key in (1, 2):
+                statements.clear()
+                await bank("note", key)
+                counts.append(statements.total())
+                bank.store.first.pool.group.close_idle()
+            assert counts[0] == counts[1]
 
     run(test)
