@@ -147,7 +147,8 @@ def main(backend, megabytes=600, kills=2):
         campaign.upload()
         began = time.monotonic()
         campaign.convert()
-        seconds, added = time.monotonic() - began, campaign.peak_mib() - before
+        seconds = time.monotonic() - began
+        added = campaign.peak_mib() - before
         print(
             f"{backend}: {megabytes} MB converted in {seconds:.0f} s, +{added:.0f} MiB", flush=True
         )

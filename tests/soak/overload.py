@@ -37,7 +37,7 @@ PROBE_SECONDS, GROWTH_MIB = 5, 100
 
 
 async def send(port, target):
-    """Return the status, or 0 for a 503 without Retry-After, and the latency."""
+    """Return the status, or 0 for a 503 without Retry-After, and the times of start and end."""
     began = monotonic()
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     writer.write(f"GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
@@ -46,7 +46,7 @@ async def send(port, target):
     status = int(head[9:12])
     if status == 503 and b"Retry-After" not in head:
         status = 0
-    return status, monotonic() - began
+    return status, began, monotonic()
 
 
 async def offer(port, target, rate, seconds):
@@ -67,30 +67,39 @@ def peak_mib(node):
     return max(map(int, re.findall(r"Vm(?:HWM|RSS):\s+(\d+)", status))) / 1024
 
 
-def work_when_admitted(node, id, steps):
+def work_when_admitted(node, id, steps, patience):
     """Make one call, and repeat it after a 503, which a stalled machine can cause at any load."""
-    deadline = monotonic() + PROBE_SECONDS
+    deadline = monotonic() + patience
     while (status := node.request("POST", "/work", {"id": id, "steps": steps})[0]) == 503:
         assert monotonic() < deadline, "the node rejects calls without being overloaded"
     assert status == 200
 
 
-def overload(node, steps, seconds):
-    """Return the problems of one run. Capacity is measured with eight clients."""
+def overload(node, steps, seconds, patience):
+    """Return the problems of one run. Capacity is measured with eight clients.
+
+    A probe may take `patience` seconds. On a machine of any speed, it must not wait for more calls
+    than the node can run in `PROBE_SECONDS`.
+    """
 
     async def load(port, rate):
         work = offer(port, f"/work/{steps}-{{}}/{steps}", rate, seconds)
         return await asyncio.gather(work, offer(port, "/__soma/health", 5, seconds))
 
-    work_when_admitted(node, "warm", steps)
+    work_when_admitted(node, "warm", steps, patience)
     began, count = monotonic(), 8 if steps == LONG else 48
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda n: work_when_admitted(node, f"warm{n}", steps), range(count)))
+        list(
+            pool.map(lambda n: work_when_admitted(node, f"warm{n}", steps, patience), range(count))
+        )
     capacity = count / (monotonic() - began)
     memory, stored, began = peak_mib(node), node.call("stored"), monotonic()
     calls, probes = asyncio.run(load(node.port, 10 * capacity))
     node.call("work", id="warm", steps=steps)
-    statuses, slowest = Counter(status for status, _ in calls), max(time for _, time in probes)
+    statuses = Counter(status for status, _, _ in calls)
+    slowest = max(end - start for _, start, end in probes)
+    completions = [end for status, _, end in calls if status == 200]
+    most_awaited = max(sum(start < at < end for at in completions) for _, start, end in probes)
     print(
         f"capacity {capacity:.0f}/s, offered {10 * capacity:.0f}/s: {dict(statuses)}; slowest probe"
         f" {slowest:.2f} s; {memory:.0f} to {peak_mib(node):.0f} MiB;"
@@ -98,7 +107,8 @@ def overload(node, steps, seconds):
     )
     checks = {
         "statuses": set(statuses) == {200, 503},
-        "probes": {status for status, _ in probes} == {200} and slowest < PROBE_SECONDS,
+        "probes": {status for status, _, _ in probes} == {200} and slowest < patience,
+        "priority of probes": most_awaited < capacity * PROBE_SECONDS,
         "memory": peak_mib(node) - memory < GROWTH_MIB,
         "effects": node.call("stored") - stored == statuses[200],
         "recovery": metric(node, "soma_queued_calls") == metric(node, "soma_running_calls") == 0,
@@ -106,7 +116,7 @@ def overload(node, steps, seconds):
     return [name for name, holds in checks.items() if not holds]
 
 
-def problems(seconds, postgres=False, kinds=(SHORT, LONG), manifest=""):
+def problems(seconds, postgres=False, kinds=(SHORT, LONG), manifest="", patience=PROBE_SECONDS):
     allow_open_files(20_000)
     with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
         url = stack.enter_context(PostgresServer()).create_database() if postgres else ""
@@ -115,7 +125,9 @@ def problems(seconds, postgres=False, kinds=(SHORT, LONG), manifest=""):
         Path(name, "soma.toml").write_text(f'[package]\nname = "app"\n{manifest}')
         node = ServedNode(Path(name), "node", url, program=program)
         stack.callback(node.kill)
-        return [one for steps in kinds for one in overload(node.wait_ready(), steps, seconds)]
+        return [
+            one for steps in kinds for one in overload(node.wait_ready(), steps, seconds, patience)
+        ]
 
 
 if __name__ == "__main__":

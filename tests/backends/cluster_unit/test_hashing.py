@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import time
+from functools import partial
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart.core.protocols.ring_hash import SEGMENTS, fmix64, fnv1a, hash64, segment_of
+from tests.support.work import executed_lines
 
 SIMILAR = [f"T{number:03d}" for number in range(1_000)]
 
@@ -60,9 +61,5 @@ def test_lone_surrogates_map_to_a_segment() -> None:
 
 
 def test_segment_lookup_is_fast() -> None:
-    keys = [f"key-{number}" for number in range(20_000)]
-    begin = time.process_time()
-    for key in keys:
-        segment_of.__wrapped__(key)
-    each = (time.process_time() - begin) / len(keys)
-    assert each < 10e-6  # 1 µs where nothing else runs
+    for key in ("key-0", "key-19999", "k" * 1_000):
+        assert executed_lines(partial(segment_of.__wrapped__, key)) <= 2 * len(key) + 20

@@ -88,14 +88,16 @@ def fresh_prefix() -> str:
     return f"/soma/test-{next(_prefixes)}/"
 
 
-def run(test: Callable[[], Awaitable[None]], seconds: float = 60) -> None:
+def run(
+    test: Callable[[], Awaitable[None]], seconds: float = 60, clock: trio.abc.Clock | None = None
+) -> None:
     """Runs a test under trio, bounded in time."""
 
     async def bounded() -> None:
         with trio.fail_after(seconds):
             await test()
 
-    trio.run(bounded)
+    trio.run(bounded, clock=clock)
 
 
 @dataclass

@@ -70,9 +70,8 @@ def test_a_watch_on_a_member_that_is_partitioned_moves_to_another_one(
             three.signal(0, signal.SIGSTOP)  # that of the first node's watch
             try:
                 await b.app.invoke("Bank", "put", ["x", 2])
-                began = trio.current_time()
+                # The node rejects a read for which its watch has not caught up in `give_up`.
                 assert await a.app.invoke("Bank", "get", ["x"]) == 2
-                assert trio.current_time() - began < 5
             finally:
                 three.signal(0, signal.SIGCONT)
         await trio.to_thread.run_sync(three.wait)

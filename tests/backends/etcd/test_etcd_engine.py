@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -207,11 +208,14 @@ def test_without_etcd_reads_and_writes_are_rejected_in_time(
     spec: ProgramSpec, tmp_path: Path
 ) -> None:
     members = Members(tmp_path, 1)
+    clock = trio.testing.MockClock(rate=1)
 
     async def test() -> None:
         async with nodes(spec, members.endpoints, 1) as (a,):
             await call(a, "put", "x", 1)
             members.kill(0)
+            # Without etcd the node waits only for its own timeouts, so time can be virtual.
+            clock.rate, clock.autojump_threshold = 0, 0
 
             async def refused(handler: str, *args: Any, first: bool = False) -> None:
                 began = trio.current_time()
@@ -229,11 +233,12 @@ def test_without_etcd_reads_and_writes_are_rejected_in_time(
                 clients.start_soon(refused, "put", "x", 2)
             members.start(0)
             members.wait()
+            clock.rate, clock.autojump_threshold = 1, math.inf
             await call(a, "put", "x", 4)
             assert await call(a, "get", "x") == 4
 
     try:
-        run(test)
+        run(test, clock=clock)
     finally:
         members.close()
 

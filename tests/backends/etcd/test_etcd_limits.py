@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
-import trio
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import NO_QUORUM, UNKNOWN
 from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
-from somart.etcd.client import EtcdClient, to_wire
+from somart.etcd.client import EtcdClient, EtcdError, to_wire
 from tests.backends.etcd.etcd_apps import EtcdApp, nodes, run
 from tests.backends.etcd.etcd_members import Members, needs_etcd
 
@@ -40,18 +41,31 @@ Test = Callable[[EtcdApp, EtcdClient], Awaitable[None]]
 
 
 async def refused(node: EtcdApp, why: str, handler: str, *args: Any) -> None:
-    """Make a call that etcd rejects immediately and definitely.
+    """Make a call that etcd rejects definitely, and that the node does not send again.
 
     On a busy machine a first attempt can go without a response, which leaves the outcome unknown.
     """
+    attempts, call = [], EtcdClient.call
+
+    async def counting(client: EtcdClient, path: str, *rest: Any, **options: Any) -> Any:
+        try:
+            return await call(client, path, *rest, **options)
+        except EtcdError as error:
+            if "sending" in options and re.search(why, str(error)):  # not for the node's leases
+                attempts.append(path)
+            raise
+
     for _ in range(10):
-        began = trio.current_time()
-        with pytest.raises(SomaError, match=f"etcd rejected the transaction: .*{why}") as found:
+        attempts.clear()
+        with (
+            patch.object(EtcdClient, "call", counting),
+            pytest.raises(SomaError, match=f"etcd rejected the transaction: .*{why}") as found,
+        ):
             await node.app.invoke("Bank", handler, list(args))
         if found.value.kind != UNKNOWN:
             break
     assert found.value.kind == NO_QUORUM
-    assert trio.current_time() - began < 3
+    assert attempts == ["kv/txn"]
 
 
 def test_a_lower_operation_limit_is_reported(spec: ProgramSpec, tmp_path: Path) -> None:

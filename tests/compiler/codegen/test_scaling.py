@@ -1,9 +1,7 @@
-"""The time per line does not grow with the length of a program (CPU time, generous factors)."""
+"""The compiler's work per line does not grow with the length of a program."""
 
 from __future__ import annotations
 
-import gc
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -14,9 +12,10 @@ from somac.codegen import generate
 from somac.codegen.package import format_module
 from somac.load import load
 from somac.manifest import load_manifest
+from tests.support.work import executed_lines
 
 SHORT, LONG = 500, 2000  # lines
-FACTOR = 2.0
+FACTOR = 1.1
 
 HANDLER = """\
     on handler_{n}(name: String, amount: Int) {{
@@ -46,18 +45,10 @@ def program(lines: int) -> str:
     return "\n".join(cells)
 
 
-def seconds_per_line(work: Callable[[str], None], path: Path, lines: int, runs: int = 1) -> float:
-    """Return the best time of `runs` runs, excluding GC of objects left by other tests."""
+def work_per_line(work: Callable[[str], None], path: Path, lines: int) -> float:
+    """Return the lines of Python that `work` executes for each line of a program."""
     path.write_text(program(lines), "utf-8")
-    times = []
-    gc.collect()
-    gc.freeze()
-    for _ in range(runs):
-        begin = time.process_time()
-        work(str(path))
-        times.append(time.process_time() - begin)
-    gc.unfreeze()
-    return min(times) / lines
+    return executed_lines(lambda: work(str(path))) / lines
 
 
 def checked(path: str) -> None:
@@ -74,10 +65,10 @@ def built(path: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("work", "runs"), [(checked, 3), (built, 1)])
-def test_time_per_line_is_constant(work: Callable[[str], None], runs: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize("work", [checked, built])
+def test_work_per_line_is_constant(work: Callable[[str], None], tmp_path: Path) -> None:
     path = tmp_path / "long.cell"
-    seconds_per_line(work, path, 20)  # warm-up
-    short = seconds_per_line(work, path, SHORT, runs)
-    long = seconds_per_line(work, path, LONG, runs)
-    assert long < short * FACTOR, f"{short * 1e6:.0f} and {long * 1e6:.0f} us per line"
+    work_per_line(work, path, 20)  # imports modules and fills caches
+    short = work_per_line(work, path, SHORT)
+    long = work_per_line(work, path, LONG)
+    assert long < short * FACTOR

@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+import threading
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -16,6 +18,7 @@ from somart.core.errors import SomaError
 from somart.core.txn.replay_recording import Recording
 from tests.runtime.python.python_programs import Open
 from tests.support.programs import build_package
+from tests.support.waiting import WAIT_SECONDS, until
 
 ECHO = """
 def echo(value):
@@ -168,29 +171,35 @@ def test_a_process_is_kept_for_the_next_call_and_replaced_when_it_ends(open_prog
 
 
 @pytest.mark.slow
-def test_other_handlers_run_during_a_python_call(open_program: Open) -> None:
+def test_other_handlers_run_during_a_python_call(
+    open_program: Open, monkeypatch: pytest.MonkeyPatch
+) -> None:
     text = """
     cell A {
         memory { n: Map<String, Int> [persistent] }
-        on f(s: Float) [python("MODULE:nap"), pure]
-        on slow() { let was = n.get("n") ?? 0  f(0.3)  n.set("n", was + 1) }
+        on f() [python("MODULE:hold"), pure]
+        on slow() { let was = n.get("n") ?? 0  f()  n.set("n", was + 1) }
         on ping() { n.set("n", (n.get("n") ?? 0) + 10) }
         on count() { n.get("n") }
     }
     """
-    app = open_program(text, SLEEPY)
-    waited = []
+    entered, released = threading.Event(), threading.Event()
+
+    def hold() -> None:
+        entered.set()
+        assert released.wait(WAIT_SECONDS), "the other handler has not run"
+
+    monkeypatch.setitem(sys.modules, "held_call", SimpleNamespace(hold=hold))
+    app = open_program(text, "import held_call\ndef hold(): held_call.hold()")
 
     async def run() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(app.invoke, "A", "slow")
-            await trio.sleep(0.1)
-            begun = trio.current_time()
+            await until(entered.is_set)
             await app.invoke("A", "ping")
-            waited.append(trio.current_time() - begun)
+            released.set()
 
     trio.run(run)
-    assert waited[0] < 0.1
     assert app.call("A", "count") == 11  # the first call reran after a conflict
 
 

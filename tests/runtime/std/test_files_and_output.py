@@ -94,9 +94,11 @@ def test_read_files_skips_binary_files(tmp_path: Path) -> None:
 
 
 def test_clock_builtins_advance_and_agree() -> None:
-    seconds, milliseconds = std.now(), std.now_ms()
-    assert abs(milliseconds / 1000 - seconds) < 2
-    assert std.today() in (std.format_date(seconds), std.format_date(seconds + 1))
+    before = std.now()
+    milliseconds, today = std.now_ms(), std.today()
+    after = std.now()
+    assert before <= milliseconds // 1000 <= after
+    assert today in (std.format_date(before), std.format_date(after))
 
 
 def test_random_stays_in_its_range() -> None:

@@ -3,7 +3,6 @@
 import random
 import statistics
 import sys
-import time
 
 import pytest
 
@@ -19,6 +18,7 @@ from somart.core.values.json_codec import (
     InvalidJSON,
     parse_json,
 )
+from tests.support.work import hang_guard
 
 
 def column(*values):
@@ -173,16 +173,15 @@ def test_strings_do_not_count_towards_json_limits():
 @pytest.mark.parametrize(
     "call",
     [
-        lambda: std.to_float("9" * 200_000 + "x"),
-        lambda: std.to_int("9" * 200_000 + ".x"),
-        lambda: std.render("{" * 200_000 + "}"),
-        lambda: std.from_csv("a\n" + "9" * 200_000, {"decimal": ","}),
+        lambda: std.to_float("9" * 2_000_000 + "x"),
+        lambda: std.to_int("9" * 2_000_000 + ".x"),
+        lambda: std.render("{" * 2_000_000 + "}"),
+        lambda: std.from_csv("a\n" + "9" * 2_000_000, {"decimal": ","}),
     ],
 )
 def test_long_strings_take_linear_time(call):
-    start = time.process_time()
-    call()
-    assert time.process_time() - start < 2
+    with hang_guard(20):  # a pattern that backtracks would take hours
+        call()
 
 
 def test_an_index_does_not_sort_amounts_as_text():
