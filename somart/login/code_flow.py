@@ -160,7 +160,8 @@ class CodeFlow:
         if not self._provider.is_named_by(claims):
             raise jwt.InvalidIssuerError(f"the issuer (iss) is {claims.get('iss')!r}")
         if header.get("alg") in SYMMETRIC and self._secret and "algorithms" not in self._section:
-            jwt.PyJWS().decode(token, self._secret, SYMMETRIC)  # OpenID Connect Core §10.1
+            key = jwt.Key.load(self._secret, header["alg"])  # OpenID Connect Core §10.1
+            jwt.PyJWS().decode(token, key, SYMMETRIC)
         else:
             await self._provider.require_signed(token, header, claims)
         audiences = listed(claims.get("aud"))

@@ -127,8 +127,8 @@ class LoginPages:
     def _cookie_prefix(self, request: Request, sender: str) -> str:
         return self._gate.cookie_name(request, sender).removesuffix("session") + "login_"
 
-    def _key(self, provider: str) -> bytes:
-        return self._signer.key_for(f"login {provider}")
+    def _key(self, provider: str) -> jwt.Key:
+        return jwt.Key.from_secret(self._signer.key_for(f"login {provider}"), "HS256")
 
     async def _finish(
         self, provider: str, query: dict[str, str], request: Request, sender: str

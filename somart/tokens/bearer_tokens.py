@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, NamedTuple
 
 import jwt
@@ -57,17 +58,21 @@ class TokenIssuer:
         self._secret = secret
         self._seconds = round(hours * 3_600)
 
+    @cached_property
+    def _key(self) -> jwt.Key:
+        return jwt.Key.load(self._secret, _OWN_ALGORITHM)
+
     def issue(self, user: str, roles: Sequence[str], now: int, more: Json) -> str:
         """Return a token for a user, with `more` claims. `now` is in Unix seconds."""
         claims = {"iss": self.program, "sub": user, "iat": now, "exp": now + self._seconds}
         named = {"roles": list(roles)} if roles else {}
-        return jwt.encode({**more, **claims, **named}, self._secret, _OWN_ALGORITHM)
+        return jwt.encode({**more, **claims, **named}, self._key, _OWN_ALGORITHM)
 
     def verify(self, token: str) -> TokenIdentity:
         """Return a token's identity. Raises PyJWTError."""
         decoded = jwt.decode_complete(
             token,
-            self._secret,
+            self._key,
             [_OWN_ALGORITHM],
             issuer=self.program,
             # The issuing node's clock may be ahead of this one's.
@@ -145,7 +150,8 @@ class IdentityProvider:
             raise jwt.InvalidAlgorithmError(f"the algorithm (alg) {algorithm!r} is not accepted")
         for key in keys:
             with suppress(jwt.InvalidSignatureError):  # without `kid`, it may be any of the keys
-                _SIGNATURES.decode(token, key, [str(algorithm)])
+                bound_key = jwt.Key.load(key, str(algorithm), jws=_SIGNATURES)
+                _SIGNATURES.decode(token, bound_key, [str(algorithm)])
                 return
         unknown = (
             f"the issuer has no {algorithm} key with the id (kid) {key_id!r}; see `algorithms`"
