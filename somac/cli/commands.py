@@ -548,11 +548,15 @@ def access(
         bool,
         typer.Option("--write", help="Record the table, so that wider access fails `verify`."),
     ] = False,
+    check: Annotated[
+        bool,
+        typer.Option("--check", help="Only compare the program with the recorded table."),
+    ] = False,
 ) -> None:
     """Show who can read and write each slot."""
     from .verify_commands.access import show_access
 
-    _done(show_access(program_path(file), write))
+    _done(show_access(program_path(file), write, check))
 
 
 @app.command()

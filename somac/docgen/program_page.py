@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from textwrap import indent
 
+from ..access.table import Table
+from ..access.table_file import recorded_routes
 from ..frontend import nodes as n
 from ..frontend.declarations.program_scale import top_level_scales
 from ..frontend.declarations.settings import setting_text
@@ -14,7 +17,6 @@ from ..frontend.syntax.comments import comment_above
 from ..frontend.syntax.printer import expr_text, signature_text, type_text
 from ..resolve.annotations.routes import unrouted_handlers
 from ..resolve.code.effects import describe_effects
-from ..verify.access_table import AccessTable, Line
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
 from .state_diagram import render_diagram
@@ -24,7 +26,7 @@ _BEHIND = re.compile(r"[ \t]*//(.*)")
 _MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
 
 
-def program_page(program: Program, title: str, access: AccessTable | None = None) -> SitePage:
+def program_page(program: Program, title: str, access: Table | None = None) -> SitePage:
     """Build a program's documentation page, omitting private handlers and test cells."""
     program = without_migration_files(without_generated_code(program))
     machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
@@ -45,18 +47,18 @@ def program_page(program: Program, title: str, access: AccessTable | None = None
     return SitePage(title, markdown, drawings=tuple(map(render_diagram, machines)))
 
 
-def _access(table: AccessTable) -> Iterator[str]:
-    def row(line: Line) -> list[str]:
-        who = ", ".join(map(str, line.grants)) or "nobody"
-        return [*map(_escape_markdown, (line.route, line.slot, ", ".join(line.operations), who))]
-
-    heads = ("route", "slot", "operations", "who")
+def _access(table: Table) -> Iterator[str]:
     yield "## Access"
-    yield "The policies allow this, through any route:"
-    yield _table(heads, [row(line) for line in table.lines() if not line.route])
-    if routes := [row(line) for line in table.lines() if line.route]:
-        yield "These routes also serve callers whom the policies do not admit:"
-        yield _table(heads, routes)
+    yield "These policies apply through any route:"
+    yield _listing(f"// {name}\n{entry.text}" for name, entry in table.slots.items())
+    if routes := recorded_routes(table):
+        yield "These routes have guards of their own, bypass the policies or copy protected values:"
+        yield _listing(f"// {name}\n{entry.text}" for name, entry in routes.items())
+
+
+def _listing(parts: Iterable[str]) -> str:
+    """Return a code block. Indentation, unlike a fence, cannot be closed by its content."""
+    return indent("\n\n".join(parts), "    ", lambda _: True)
 
 
 def _head(program: Program) -> str:

@@ -33,9 +33,11 @@ def _document(path: str, out: Path) -> int:
     about = unit.manifest.package
     table = None
     if policies_of(unit.program):
-        from ..pipeline.access_decision import access_table_of  # imports the prover
+        from ..pipeline.access_decision import access_table_of, passes_check
 
-        if (table := access_table_of(unit)) is None:
+        if passes_check(unit):
+            table = access_table_of(unit)
+        else:
             print_stderr("warning: the page has no access table")
     try:
         write_site(program_page(unit.program, about.name, table), out)

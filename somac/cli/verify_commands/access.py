@@ -1,53 +1,98 @@
-"""`soma access`: prints the access table of a program, or records it."""
+"""`soma access`: prints or records the access table of a program, or checks its record."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable
 from functools import partial
 
-from ...input_files import access_path
-from ...verify.access_file import (
+from ...access.comparison import changes_since
+from ...access.table import Table
+from ...access.table_file import (
+    WRITE_COMMAND,
     InvalidAccessFile,
     NewerAccessFile,
     file_text,
-    line_text,
     read_access_file,
     table_text,
 )
+from ...frontend.base.gc_pause import gc_paused
+from ...input_files import access_path
+from ...reports.access_verdict import AccessReview
 from ...verify.access_table import AccessTable
+from ...verify.data_rules import as_verified
+from ...verify.results.findings import Finding
 from ..base.atomic_write import write_in_place
 from ..base.process_setup import with_deep_stack
 from ..base.source_discovery import importing_entry
-from ..base.terminal import print_error, print_stderr, print_stdout
-from ..pipeline.access_decision import access_table_of
-from ..pipeline.compile_pipeline import read
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
+from ..pipeline.access_decision import access_table_of, passes_check
+from ..pipeline.compile_pipeline import CompilationUnit, read
+from ..pipeline.result_cache import model_cache
 
 
-def show_access(path: str, writes: bool) -> int:
+def show_access(path: str, writes: bool, checks: bool) -> int:
     """Run `soma access`, and return the exit code."""
-    return with_deep_stack(partial(_show, path, writes))
+    if writes and checks:
+        print_error("`--check` compares the access file, and `--write` replaces it: choose one")
+        return 2
+    return with_deep_stack(partial(_run, path, _check if checks else _record if writes else _show))
 
 
-def _show(path: str, writes: bool) -> int:
-    path = importing_entry([path]) or path  # Other modules may use the slots of this one.
-    if (unit := read(path)) is None or (table := access_table_of(unit)) is None:
-        return 1
-    if writes:
-        return _record(path, table)
-    print_stdout(table_text(table))
+@gc_paused()
+def _run(path: str, command: Callable[[CompilationUnit], int]) -> int:
+    unit = read(importing_entry([path]) or path)  # Other modules may use the slots of this one.
+    return command(unit) if unit and passes_check(unit) else 1
+
+
+def _show(unit: CompilationUnit) -> int:
+    print_stdout(table_text(access_table_of(unit)))
     return 0
 
 
-def _record(program: str, table: AccessTable) -> int:
-    path = access_path(program)
+def _check(unit: CompilationUnit) -> int:
+    review = AccessReview(as_verified(unit.program, unit.manifest)[0])
+    with progress("comparing access"), model_cache(str(unit.path)) as cache:
+        review.decide(unit.manifest, cache)
+    if not (findings := review.findings()):
+        print_error(f"{access_path(unit.path)} does not exist; record it with `{WRITE_COMMAND}`")
+        return 1
+    for finding in findings:
+        print_stdout("\n".join(_lines(finding)))
+    for note in review.notes:
+        print_stdout(f"note: {note}")
+    return int(any(finding.status == "fail" for finding in findings))
+
+
+def _lines(finding: Finding) -> list[str]:
+    if finding.status == "pass":
+        return [f"✓ {finding.prop}: {finding.sentence}"]
+    span = finding.location
+    where = [f"{span.source.path}:{span.line}"] if span else []
+    details = [*where, *finding.steps, *(f"{label}: {text}" for label, text in finding.remarks)]
+    mark = "✗" if finding.status == "fail" else "⚠"
+    return [f"{mark} {finding.sentence}", *(f"    {line}" for line in details)]
+
+
+def _record(unit: CompilationUnit) -> int:
+    path, table = access_path(unit.path), access_table_of(unit)
     try:
-        recorded = read_access_file(program)
+        recorded = read_access_file(unit.path)
     except NewerAccessFile as error:
         print_error(str(error))
         return 1
     except InvalidAccessFile:
         print_stderr(f"note: {path} cannot be read, so review all of its lines")
         recorded = None
+    if isinstance(recorded, AccessTable):
+        print_stderr(f"note: {path} had format 1, so review all of its lines")
+    outcome = "Review it, and commit it."
+    if isinstance(recorded, Table):
+        with progress("comparing access"):
+            changes = changes_since(recorded, table, unit.program, unit.manifest)
+        for change in changes:
+            details = (f"    {label}: {text}" for label, text in change.details)
+            print_stdout("\n".join([change.sentence, *details]))
+        outcome = outcome if changes else "Nobody's access has changed."
     try:
         if recorded is not None:
             write_in_place(path, file_text(table))
@@ -56,14 +101,5 @@ def _record(program: str, table: AccessTable) -> int:
     except OSError as error:
         print_error(f"cannot write '{path}': {error.strerror}")
         return 1
-    changes = list(_changes(recorded or AccessTable(()), table))
-    is_same = recorded is not None and not changes
-    outcome = "Nobody's access has changed." if is_same else "Review it, and commit it."
-    print_stdout("\n".join([*changes, f"Wrote {path}. {outcome}"]))
+    print_stdout(f"Wrote {path}. {outcome}")
     return 0
-
-
-def _changes(old: AccessTable, new: AccessTable) -> Iterator[str]:
-    """Yield the access that is lost, and then that which is gained."""
-    yield from (f"- {line_text(line)}" for line in AccessTable(old.beyond(new)).lines())
-    yield from (f"+ {line_text(line)}" for line in AccessTable(new.beyond(old)).lines())

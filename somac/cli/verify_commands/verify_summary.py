@@ -56,6 +56,7 @@ class SummaryEntry(NamedTuple):
     scope: Scope = ""
     module: str = ""  # the file that declares the property
     consistency: str | None = None
+    shows_steps: bool = False
 
     @property
     def mark(self) -> str:
@@ -191,6 +192,7 @@ def _entry(finding: Finding) -> SummaryEntry:
         scope=finding.scope,
         consistency=finding.consistency,
         module=printable(finding.declared.source.path) if finding.declared else "",
+        shows_steps=finding.shows_steps,
     )
 
 
@@ -255,6 +257,8 @@ class SummaryRenderer:
         for entry in problems:
             if entry.status == "fail":
                 yield from self.problem(entry)
+                if entry.shows_steps:
+                    yield from self.calls(entry.steps)
                 yield from self.calls(entry.calls)
         for entry in warnings[: detail.warnings]:
             yield from self.problem(entry)

@@ -13,19 +13,15 @@ from ..memory_model import values as v
 from ..memory_model.state import BEFORE
 from ..smt import terms as t
 from ..smt.solver import Solver
-from ..smt.terms import Symbol, Term
-from ..symbolic.callers import any_claims
-from ..symbolic.declared_types import argument
+from ..smt.terms import Term
 from ..symbolic.execution import Execution
 from . import conditions
 from .conditions import Candidates
 from .queries import Query, columns_in
 from .requirements import Case, Requirements
 from .row_lemmas import RowFacts
-from .rows import NEW, Access, AccessContext
+from .rows import ANY_KEY, Access, AccessContext, any_access, any_request
 from .standing import Standing
-
-_KEY = t.apply(Symbol("input", "the key"), "String")
 
 
 class PolicyGrants:
@@ -34,7 +30,7 @@ class PolicyGrants:
     def __init__(self, context: AccessContext, facts: RowFacts, solver: Solver) -> None:
         self._context, self._facts, self._solver = context, facts, solver
         self._run = Execution("policies", context.types)
-        self._standing = Standing(context, self._run, _any_request(context))
+        self._standing = Standing(context, self._run, any_request(context))
         self._decided: dict[tuple[Term, Term], list[Grant]] = {}
 
     def of(self, slot: n.Slot, operation: str) -> list[Grant]:
@@ -44,7 +40,7 @@ class PolicyGrants:
         standing.begin()
         permitted = standing.permits(access, BEFORE)
         if (exists, permitted) not in self._decided:  # Most operations share their policies.
-            tenant = standing.tenant_of(access.table, _KEY, access.row, BEFORE)
+            tenant = standing.tenant_of(access.table, ANY_KEY, access.row, BEFORE)
             self._decided[exists, permitted] = self._grants(access, exists, permitted, tenant)
         return self._decided[exists, permitted]
 
@@ -52,7 +48,7 @@ class PolicyGrants:
         """Yield each role in a tenant, with the users to whom the declaration gives it."""
         access, _ = self._any_access(tenants, READ)
         self._standing.begin()
-        tenant = self._standing.tenant_of(access.table, _KEY, access.row, BEFORE)
+        tenant = self._standing.tenant_of(access.table, ANY_KEY, access.row, BEFORE)
         for role, has_role in self._standing.classes(tenant, t.TRUE).conditions.items():
             if role not in NOT_ROLES:
                 yield role, self._grants(access, t.TRUE, has_role, None)
@@ -65,19 +61,12 @@ class PolicyGrants:
 
     def _any_access(self, slot: n.Slot, operation: str) -> tuple[Access, Term]:
         """Return an access to an arbitrary row, and the condition that it is of this operation."""
-        context, table = self._context, self._context.table_of(slot)
-        after = BEFORE.arbitrary([table.name], NEW)
-        old, new = context.row(BEFORE, table, _KEY), context.row(after, table, _KEY)
-        access = Access(operation, table, _KEY, old, None, BEFORE, slot)
-        has_old, has_new = BEFORE.has(table.name, _KEY), after.has(table.name, _KEY)
-        if operation == "insert":
-            return access._replace(old=None, new=new), t.and_(t.not_(has_old), has_new)
-        if operation != "update":
-            return access, has_old
-        policies = restricting(context.program, slot, writes=True)
-        if not any(x.node.of_changes and operation in x.operations for x in policies):
-            return access._replace(new=old), has_old  # Any other row can only be rejected.
-        return access._replace(new=new), t.and_(has_old, has_new)
+        access, exists = any_access(self._context, self._context.table_of(slot), operation)
+        policies = restricting(self._context.program, slot, writes=True)
+        has_changes = any(x.node.of_changes and operation in x.operations for x in policies)
+        if operation == "update" and not has_changes:  # Any other row can only be rejected.
+            return access._replace(new=access.old), BEFORE.has(access.table.name, ANY_KEY)
+        return access, exists
 
 
 class _Decision:
@@ -161,7 +150,7 @@ class _Decision:
     def _find_candidates(self, access: Access, permitted: Term, of_role: list[Term]) -> Candidates:
         context, standing = self._context, self._standing
         others = context.names_except(*t.tables_of(*of_role))
-        own_row = BEFORE.has(access.table.name, _KEY)
+        own_row = BEFORE.has(access.table.name, ANY_KEY)
         return (
             conditions.ownership(context, standing, access, permitted)
             | conditions.token_roles(standing, permitted)
@@ -175,21 +164,7 @@ class _Decision:
             return {}
         context, table, unchanged = self._context, access.table, {}
         for path in context.paths_of(table):
-            old, new = (context.value_at(table, _KEY, x, path) for x in (access.old, access.new))
+            old, new = (context.value_at(table, ANY_KEY, x, path) for x in (access.old, access.new))
             parts = (old.number, new.number), (old.atom, new.atom)
             unchanged[path] = t.and_(new.is_(*v.PRESENT), *(t.eq(*pair) for pair in parts))
         return unchanged
-
-
-def _any_request(context: AccessContext) -> v.Value:
-    program = context.program
-    user = argument(program, "the user", n.TypeRef("String", optional=True))
-    roles = argument(program, "the roles", n.TypeRef("List", (n.TypeRef("String"),)))
-    claims = any_claims("the claims")
-    is_anonymous = user.is_(v.UNIT)
-    fields = {
-        "user": user,
-        "roles": v.choice(is_anonymous, v.of_elements([]), roles),
-        "claims": v.choice(is_anonymous, v.of_map({}, t.ZERO), claims),
-    }
-    return v.of_map(fields, t.number(len(fields)))

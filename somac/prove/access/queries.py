@@ -9,6 +9,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import sections
 from ...resolve.code.effects import effects_of
+from ..invariants.descriptions import Model
 from ..invariants.properties import KEY, Property, properties_of
 from ..limits import REFERENCE_DEPTH
 from ..memory_model.state import BEFORE, HAS
@@ -75,6 +76,10 @@ class Query:
         if outcome == "unknown":
             raise SolverError("the solver gave up")
         return outcome == "sat"
+
+    def model(self) -> Model:
+        """Return the values for which the latest question has held."""
+        return Model(self._solver, self._script)
 
     def _conjunction(self, terms: Iterable[Term]) -> str:
         return f"(and true {' '.join(map(self._name, terms))})"

@@ -12,16 +12,19 @@ from ...resolve.code.effects import effects_of
 from ...verify.access_table import slot_names
 from ..memory_model import values as v
 from ..memory_model.context import Context
-from ..memory_model.state import State
+from ..memory_model.state import BEFORE, State
 from ..memory_model.tables import RowTypes, Table
 from ..memory_model.type_paths import row_type, validated_types, variants_of
 from ..smt import terms as t
 from ..smt.terms import Path, Term
+from ..symbolic.callers import any_claims
+from ..symbolic.declared_types import argument
 from ..symbolic.execution import stored_row
 from ..symbolic.keys import visible_key
 
 NEW = "new"
 """The version of the columns of an arbitrary row that is being stored."""
+ANY_KEY = t.apply(t.Symbol("input", "the key"), "String")
 _OF_OTHER_TABLES = {"machine": v.STRING, "jobs": v.MAP, "ids": v.UNIT}
 
 
@@ -109,6 +112,34 @@ class AccessContext(Context):
         if table.kind == "slot":
             paths += [f"{KEY}[{at}]" for at in range(len(table.components))] or [KEY]
         return paths
+
+
+def any_access(context: AccessContext, table: Table, operation: str) -> tuple[Access, Term]:
+    """Return an access to an arbitrary row, and the condition that it is of this operation."""
+    after = BEFORE.arbitrary([table.name], NEW)
+    old, new = context.row(BEFORE, table, ANY_KEY), context.row(after, table, ANY_KEY)
+    access = Access(operation, table, ANY_KEY, old, None, BEFORE, context.slot_of(table))
+    has_old, has_new = BEFORE.has(table.name, ANY_KEY), after.has(table.name, ANY_KEY)
+    if operation == "insert":
+        return access._replace(old=None, new=new), t.and_(t.not_(has_old), has_new)
+    if operation == "update":
+        return access._replace(new=new), t.and_(has_old, has_new)
+    return access, has_old
+
+
+def any_request(context: AccessContext) -> v.Value:
+    """Return the identity of an arbitrary caller."""
+    program = context.program
+    user = argument(program, "the user", n.TypeRef("String", optional=True))
+    roles = argument(program, "the roles", n.TypeRef("List", (n.TypeRef("String"),)))
+    claims = any_claims("the claims")
+    is_anonymous = user.is_(v.UNIT)
+    fields = {
+        "user": user,
+        "roles": v.choice(is_anonymous, v.of_elements([]), roles),
+        "claims": v.choice(is_anonymous, v.of_map({}, t.ZERO), claims),
+    }
+    return v.of_map(fields, t.number(len(fields)))
 
 
 class _DeclaredTypes(RowTypes):

@@ -23,6 +23,7 @@ from ..smt.terms import FALSE, TRUE, Term
 from ..symbolic.execution import Caller, Execution, Progress
 from ..symbolic.interpreter import Interpreter
 from ..symbolic.keys import stored_key
+from ..symbolic.policy_memory import PolicyMemory
 from .outcome_log import LoggingInterpreter, OutcomeLog
 from .rows import Access, AccessContext
 
@@ -39,7 +40,7 @@ class Classes(NamedTuple):
 
 
 @dataclass
-class _Judgement(Execution):
+class Judgement(Execution):
     """Keeps the `choices` of unknowns apart, such as that `find` gives a row which matches.
 
     As a failure, a wrong choice would look like a policy that rejects its caller.
@@ -54,6 +55,15 @@ class _Judgement(Execution):
             self.choices.append(t.implies(self.alive, condition))
 
 
+def permitted(memory: PolicyMemory, access: Access) -> Term:
+    """Return the condition that the policies allow an access to the caller of a memory."""
+    table, key = access.table, access.key
+    is_visible = memory.permits(READ, table, key, access.old) if access.old else TRUE
+    if access.operation == READ:
+        return is_visible
+    return t.and_(is_visible, memory.permits(access.operation, table, key, access.old, access.new))
+
+
 class Standing:
     """Evaluates the policies and the tenant's declaration for one caller."""
 
@@ -63,7 +73,7 @@ class Standing:
         self._context = context
         self._tenant = tenant_of(context.program)
         # No row expires while it is judged. The symbols have their own names, but share `gaps`.
-        self._run = _Judgement("standing", run.types, instant=True, gaps=run.gaps)
+        self._run = Judgement("standing", run.types, instant=True, gaps=run.gaps)
         self._parent_key = cache(self._find_parent_key)
 
     def begin(self) -> None:
@@ -85,14 +95,7 @@ class Standing:
 
     def permits(self, access: Access, state: State) -> Term:
         """Return the condition that the policies allow an access, if they look up `state`."""
-        memory = self._interpreter(state, Caller(self.request)).memory
-        table, key = access.table, access.key
-        is_visible = memory.permits(READ, table, key, access.old) if access.old else TRUE
-        if access.operation == READ:
-            return is_visible
-        return t.and_(
-            is_visible, memory.permits(access.operation, table, key, access.old, access.new)
-        )
+        return permitted(self._interpreter(state, Caller(self.request)).memory, access)
 
     # --- Tenants ----------------------------------------------------------------------------------
 

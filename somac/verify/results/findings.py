@@ -61,6 +61,7 @@ class Finding(Frozen):
     scope: Scope = ""  # what qualifies the verdict
     call_outcome: str = ""  # how a failing call ends; the summary shows one call for each
     consistency: str | None = None  # the weakest level of the replicated cells that it reads
+    shows_steps: bool = False  # whether they are short enough for the summary
     proved: str = ""
     bypassed_by: tuple[str, ...] = ()
 

@@ -1,0 +1,329 @@
+"""What slots, builtins, events and jobs do to a trace."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import reduce
+from typing import Protocol
+
+from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
+from ..frontend.declarations.foreign_keys import KEY
+from ..frontend.declarations.settings import setting_read
+from ..frontend.program import Program
+from ..resolve.access.audiences import audience_of, named_row, named_slot
+from ..resolve.access.policies import restricting, slots_at
+from ..resolve.access.rights import rights_of
+from ..resolve.access.unchecked_code import policy_operations, unchecked_operations
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.jobs import is_unique, job_calls
+from ..verify.access_table import slot_names
+from . import values as v
+from .trace import Kind, Sink, Step, Trace, all_hold
+from .typed_values import row_of
+from .values import UNIT, Origin, Row, Value
+from .wording import conjuncts
+
+_DRAWS = Effect.RANDOM | Effect.NEXT_ID | Effect.NETWORK
+"""The effects of the builtins that have a new result for each call."""
+_LEAVES = Effect.CHANGES | Effect.NETWORK | Effect.PRINT
+"""The effects of the builtins whose arguments go somewhere else than into their result."""
+
+
+class Code(Protocol):
+    """The evaluator, as operations use it."""
+
+    @property
+    def body(self) -> Body: ...
+    def text(self, node: n.Node) -> str: ...
+    def value(self, node: n.Node) -> Value: ...
+    def function(self, node: n.Lambda) -> Callable[[Value], Value]: ...
+    def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value: ...
+
+
+class Operations:
+    """The operations of one evaluation."""
+
+    def __init__(self, program: Program, trace: Trace, code: Code) -> None:
+        self._program = program
+        self._trace = trace
+        self._code = code
+        self._effects = effects_of(program)
+        self._resolution = self._effects.resolution
+        self._names = slot_names(program)
+
+    def _note(self, kind: Kind, node: n.Node, value: Value, bypasses: bool = False) -> None:
+        self._trace.add(Step(kind, self._code.text(node), node, value, bypasses=bypasses))
+
+    # --- Slots and entities -----------------------------------------------------------------------
+
+    def name(self, node: n.Name) -> Value:
+        """Return what a name means if it is no variable: a slot, a variant or a state."""
+        use = self._effects.at(self._code.body, node)
+        return self._on_rows(use, []) if use else v.apply(f"name {node.name}")
+
+    def member(self, node: n.Field | n.Method) -> Value:
+        """Return a field or the result of a method, of a slot or of a value."""
+        use = self._effects.at(self._code.body, node)
+        target = UNIT if use and use.slot else self._code.value(node.target)
+        args = [self._code.value(arg) for arg in getattr(node, "args", ())]
+        if use and use.slot:
+            return self._on_rows(use, args)
+        if isinstance(node, n.Field):
+            return v.field(target, node.name)
+        whole = v.apply(f".{node.name}()", target, *args)
+        if node.name == n.INDEX and args[0].literal is not None:
+            return v.field(target, args[0].literal)
+        return v.like(whole, target.item) if node.name == n.INDEX and target.item else whole
+
+    def _on_rows(self, use: Operation, args: list[Value]) -> Value:
+        """Return the result of an operation on a slot or an entity, and note it."""
+        trace, slots = self._trace, slots_at(self._program, use)
+        table = self._names.get(id(use.slot[1]), use.slot[1].name) if use.slot else "the states"
+        is_write = bool(use.effects & Effect.WRITE_DATA)
+        action = v.outcome(f"{use.name} {table}", *args)
+        version = trace.versions.get(table, UNIT)
+        result = v.outcome(f"{trace.as_system} after {version.digest}", action, trace.scope)
+        kind, operations = Kind.WRITE if is_write else Kind.READ, policy_operations(use)
+        step = Step(kind, self._code.text(use.node), use.node, action, operations=operations)
+        is_unchecked = trace.as_system and any(
+            restricting(self._program, x, is_write) for x in slots
+        )
+        trace.add(step._replace(bypasses=is_unchecked, slot=next(iter(slots), None)))
+        if is_write:
+            trace.versions[table] = v.outcome("write", version, action, all_hold(trace.path))
+        if not slots:
+            return result
+        is_hidden = trace.as_system and bool(restricting(self._program, slots[0]))
+        if use.slot and use.name in ("set", "append") and args:
+            key = args[0] if args[1:] else result
+            stored = Row(slots[0], table, key, args[-1])
+            trace.sinks.append(
+                Sink(
+                    args[-1],
+                    table,
+                    (stored,),
+                    use.node,
+                    trace.path,
+                    trace.as_system,
+                    is_stored=True,
+                )
+            )
+            return UNIT
+        return self._rows(use, result, args[0] if args else None, slots[0], is_hidden)
+
+    def _rows(
+        self, use: Operation, result: Value, key: Value | None, slot: n.Slot, is_hidden: bool
+    ) -> Value:
+        """Give the result of a read its structure and its origin."""
+        name = self._names.get(id(slot), slot.name)
+        if key and use.name == "get":
+            return row_of(self._program, slot, name, key, result, is_hidden).value
+        any_key = v.apply("key", result)
+        row = row_of(self._program, slot, name, key or any_key, v.apply("row", result), is_hidden)
+        if use.name in ("values", "list"):
+            return v.with_item(result, row.value)
+        of_key = v.from_origin(any_key, Origin(row, KEY))
+        if use.name == "keys":
+            return v.with_item(result, of_key)
+        return (
+            v.outcome("exists", of_key) if use.slot else v.from_origin(result, Origin(row, "state"))
+        )
+
+    # --- Builtins ---------------------------------------------------------------------------------
+
+    def builtin(self, node: n.Call) -> Value:
+        """Return the result of a call of anything but a handler or a variable."""
+        body = self._code.body
+        builtin = self._resolution.builtin(body, node)
+        if setting := setting_read(node):
+            return v.apply(f"setting {setting} {self._program.settings[setting].field.default!r}")
+        has_lambda = any(isinstance(arg, n.Lambda) for arg in node.args[1:])
+        if builtin and has_lambda and not (builtin.effects or node.sugar or node.name == "with"):
+            return self._with_lambdas(builtin, node)
+        args = [self._code.value(arg) for arg in node.args]
+        if built := _of_maps(node.name, args):
+            return built
+        if (use := self._effects.at(body, node)) and builtin:
+            return self._with_effects(builtin, use, args)
+        return _pure(node.name, builtin, args, [])
+
+    def _with_lambdas(self, builtin: Builtin, node: n.Call) -> Value:
+        """Evaluate a builtin that applies lambdas to the items of its first argument."""
+        code, trace = self._code, self._trace
+        args = [UNIT if isinstance(x, n.Lambda) else code.value(x) for x in node.args]
+        results = []
+        with trace.inside(v.apply(node.name, *args)):
+            item = v.item_of(args[0], trace.scope)
+            for function in (arg for arg in node.args if isinstance(arg, n.Lambda)):
+                is_item = len(function.params) == 1 and node.name != "reduce"
+                results.append(
+                    code.function(function)(item if is_item else v.apply("all", item, *args))
+                )
+                if _is_unchecked_scan(args[0]) and not results[-1].shows and node.name != "map":
+                    for test in conjuncts(function.written):
+                        self._note(Kind.FILTER, test, UNIT)
+        if node.name == "map":
+            return v.with_item(v.apply("map", args[0], results[0]), results[0])
+        return _pure(node.name, builtin, args, results)
+
+    def _with_effects(self, builtin: Builtin, use: Operation, args: list[Value]) -> Value:
+        trace, node = self._trace, use.node
+        edges = list(self._effects.graph.edges_at(self._code.body, node))
+        if use.effects & Effect.INDIRECT_CALL:
+            return self.unfollowed([], [v.apply(use.name), *args], node)
+        if use.effects & Effect.STATE:
+            for edge in edges:  # the guards and effects of a transition
+                with trace.inside(v.apply("transition", *args)):
+                    result = self._code.call(edge.callee, [UNIT, *args[1:2], *args[:1]])
+                    if edge.callee.kind == "guard":
+                        trace.requirements.append(v.apply("guard", trace.scope, result))
+            return self._on_rows(use, args)
+        if use.effects & Effect.DELEGATE:
+            with trace.inside(v.apply(use.name, *args[:2])):
+                return v.apply(use.name, *(self._code.call(x.callee, args[2:]) for x in edges))
+        draw = [trace.drawn(use.name)] if use.effects & _DRAWS else []
+        result = _pure(use.name, builtin, [*args, *draw], [])
+        if use.effects & Effect.PUBLISH:
+            self._send(node, result, "an event")
+        elif use.effects & Effect.SIGN_IN or use.name == "issue_token":
+            self._note(Kind.WRITE, node, result, bypasses=True)
+        elif use.effects & Effect.TRANSACTIONAL and args:
+            self._note(Kind.OUTPUT, node, result)
+        elif use.effects & _LEAVES and args:
+            self._note(Kind.OUTPUT, node, trace.irrevocable(result))
+        elif use.effects & (Effect.READ_JOBS | Effect.READ_STREAM) and trace.as_system:
+            self._note(Kind.READ, node, result, bypasses=True)
+        return result
+
+    def python(self, node: n.PythonCall) -> Value:
+        result = v.apply(f"python {node.target}", *map(self._code.value, node.args))
+        if not node.pure:
+            text = f'python("{node.target}")'
+            self._trace.add(Step(Kind.OUTPUT, text, node, self._trace.irrevocable(result)))
+        return result
+
+    def unfollowed(self, bodies: list[Body], args: Sequence[Value], node: n.Node) -> Value:
+        """Return the result of recursion or of a computed lambda, from the source of its code."""
+        program, trace = self._program, self._trace
+        reached = self._effects.graph.reachable(bodies, rights_of(program).successors)
+        trees = (
+            repr((body.params, body.root, body.handler and body.handler.annotations))
+            for body in reached
+        )
+        result = v.apply(v.digest_of(*trees), *args)
+        unchecked = list(unchecked_operations(program, bodies, trace.as_system))
+        for slot in {id(slot): slot for slot, _, _ in unchecked}.values():
+            name = self._names.get(id(slot), slot.name)
+            row = row_of(program, slot, name, result, result, is_unchecked=True)
+            result = v.apply("with a row", result, row.value)
+        text = f"{bodies[0].name}(…)" if bodies else self._code.text(node)
+        trace.add(Step(Kind.OUTPUT, text, node, result, bypasses=bool(unchecked)))
+        return result
+
+    # --- Events and jobs --------------------------------------------------------------------------
+
+    def emit(self, node: n.Emit) -> None:
+        args = [self._code.value(arg) for arg in node.args]
+        self._send(node, v.apply(f"emit {node.name}", *args), "an event")
+        for receiver in self._resolution.receivers(self._code.body.cell, node.name):
+            self._code.call(receiver, args, node.args)
+
+    def later(self, node: n.Later) -> None:
+        """Evaluate a job and its callbacks, which have the rights of the code that enqueues it."""
+        trace, code = self._trace, self._code
+        args = [code.value(arg) for arg in node.args]
+        for option in (x for x in node.options if not isinstance(x.value, n.Forever)):
+            code.value(option.value)
+        job = next((job for job in job_calls(self._program) if job.node is node), None)
+        if job is None or job.callee is None or job.cancels:
+            return
+        first = len(trace.requirements)
+        with trace.in_job(UNIT, f"later {node.name}"):
+            result = code.call(job.callee, args, node.args)
+        ending = v.outcome("ending", result, *trace.requirements[first:])
+        for callback, given, test in (
+            (job.done, result, ending),
+            (job.failed, ending, v.negation(ending)),
+        ):
+            if callback:
+                with trace.in_job(test, f"later {callback.name}"):
+                    code.call(callback, [*args, given], node.args)
+        # Whoever is in its audience can look a job up by its key, and can follow its progress.
+        if is_unique(node) or any(audience.kind != "caller" for audience in node.audience):
+            self._send(node, v.apply("job", *args, result), "a job")
+
+    def _send(self, node: n.Node, payload: Value, name: str) -> None:
+        """Note an event or a job. Without an audience, nodes keep it to the readers of its rows."""
+        audiences = audience_of(node)
+        rows = [row for audience in audiences if (row := self._row_of(audience))]
+        kinds = [v.apply(audience.kind) for audience in audiences]
+        keys = [v.apply(row.name, row.key) for row in rows]
+        self._note(Kind.OUTPUT, node, v.apply("send", payload, *kinds, *keys))
+        if audiences and all(audience.kind != "caller" for audience in audiences):
+            trace = self._trace
+            trace.sinks.append(Sink(payload, name, tuple(rows), node, trace.path, trace.as_system))
+
+    def _row_of(self, audience: n.Audience) -> Row | None:
+        body = self._code.body
+        if audience.value is None or not (found := named_slot(self._program, body, audience)):
+            return None
+        slot, keyed = found[1], named_row(self._program, body, audience)
+        name = self._names.get(id(slot), slot.name)
+        if keyed is None:
+            value = self._code.value(audience.value)
+            return Row(slot, name, v.apply("key", value), value)
+        key = self._code.value(keyed[1])
+        return row_of(self._program, slot, name, key, v.apply(name, key), is_unchecked=False)
+
+
+def _is_unchecked_scan(rows: Value) -> bool:
+    """Return whether a List has whole rows or keys that no policy has seen."""
+    item = rows.item or UNIT
+    scanned = (x.row for x in item.shows if x.row and (x.row.value is item or x.field == KEY))
+    return any(row.is_unchecked for row in scanned)
+
+
+def _of_maps(name: str, args: list[Value]) -> Value | None:
+    """Return the result of a builtin that builds a Map with known keys, as a literal does."""
+    match name, args:
+        case "map", _ if (fields := _entries(args)) is not None:
+            return v.record(fields)
+        case "with", [base, *pairs] if (fields := _entries(pairs)) is not None:
+            return v.record(fields, base)
+        case "merge", [a, b]:
+            return v.merged(a, b)
+        case "without", [base, *keys] if base.fields and all(key.literal for key in keys):
+            gone = {key.literal for key in keys}
+            return v.record({x: part for x, part in base.fields.items() if x not in gone})
+    return None
+
+
+def _entries(pairs: list[Value]) -> dict[str, Value] | None:
+    keys = [key.literal for key in pairs[::2] if key.literal is not None]
+    return dict(zip(keys, pairs[1::2], strict=True)) if 2 * len(keys) == len(pairs) else None
+
+
+def _pure(name: str, builtin: Builtin | None, args: list[Value], results: list[Value]) -> Value:
+    """Return the result of a builtin with as much structure as its row in the table implies."""
+    whole = v.apply(name, *args, *results)
+    if builtin is None or not args:
+        return whole
+    if "one-way" in builtin.traits or builtin.result == "Bool":
+        return v.outcome(name, *args, *results)
+    if (item := args[0].item) is None:
+        return whole
+    items = items_of(name, len(args))
+    if items is Items.SOME:
+        return v.with_item(whole, item)
+    if items is Items.ONE:
+        return v.like(whole, item)
+    if name == "push":
+        return v.with_item(whole, reduce(v.either, args[1:], item))
+    if name == "flatten":
+        return v.with_item(whole, item.item or item)
+    if item.fields and builtin.result in ("Int", "Number"):  # a count, or the sum of a field
+        named: Iterable[Value] = (v.field(item, x.literal) for x in args if x.literal is not None)
+        return v.apply(name, *args, *results, shows=v.shown_by([*named, *results]))
+    return whole

@@ -1,0 +1,159 @@
+"""Makes the entries of slots: their policies as written, and a fingerprint for each operation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from ..frontend import nodes as n
+from ..frontend.declarations.foreign_keys import CASCADE, KEY, foreign_keys
+from ..frontend.declarations.policies import READ, WRITES
+from ..frontend.declarations.tenant_slots import has_members_policy
+from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ..resolve.access.policies import RowPolicy, policies_of, restricting
+from ..resolve.access.tenants import tenant_of
+from ..resolve.code.effects import effects_of
+from ..typecheck import infer
+from ..verify.access_table import slot_names
+from . import values as v
+from .evaluator import Evaluator
+from .table import Entry, Reason, fingerprint
+from .trace import Trace
+from .typed_values import any_request, row_of
+from .values import UNIT, Origin, Row, Value
+from .wording import IDENTIFIER, declaration
+
+OPERATIONS = (READ, *WRITES)
+"""The order of the fingerprints of a slot."""
+_IS_USER = v.apply("has a user")
+
+
+def any_row(program: Program, slot: n.Slot, version: str = "the row") -> Row:
+    row = row_of(program, slot, slot.name, UNIT, v.apply(version), is_unchecked=False)
+    row.key = v.from_origin(v.apply("the key"), Origin(row, KEY))
+    return row
+
+
+def policy_conditions(
+    program: Program, row: Row, policies: Iterable[RowPolicy], keeps_order: bool = False
+) -> Iterator[Value]:
+    """Yield the conditions under which some policies all hold for a row."""
+    for policy in policies:
+        rows = [row.value]
+        if policy.node.of_changes:
+            rows.insert(0, any_row(program, row.slot, "the old row").value)
+        trace = Trace()
+        evaluator = Evaluator(program, trace, keeps_order)
+        yield evaluator.call(policy.body, [any_request(), row.key, *rows])
+        yield from map(v.negation, trace.requirements)
+        yield v.TRUE if policy.is_public else _IS_USER
+
+
+def condition_fingerprints(program: Program, slot: n.Slot) -> list[str]:
+    row, fingerprints = any_row(program, slot), []
+    for operation in OPERATIONS:
+        policies = (x for x in restricting(program, slot, writes=True) if operation in x.operations)
+        conditions = policy_conditions(program, row, policies, keeps_order=True)
+        fingerprints.append(fingerprint(v.junction("&&", conditions)))
+    return fingerprints
+
+
+def named_slots(program: Program) -> dict[str, tuple[n.Cell, n.Slot]]:
+    """Return the program's own slots, by their names in the table."""
+    names = slot_names(program)
+    slots = ((cell, slot) for cell in program.all_cells for slot in slots_of(cell).values())
+    return {names[id(slot)]: (cell, slot) for cell, slot in slots if id(slot) in names}
+
+
+def slot_entry(program: Program, cell: n.Cell, slot: n.Slot) -> Entry:
+    entry = Entry("", required=condition_fingerprints(program, slot), location=slot.span)
+    for value, text, node in _grants(program, cell, slot):
+        entry.reasons[fingerprint(value)] = Reason(text, node.span)
+    entry.allowed = sorted(entry.reasons)
+    written = [
+        declaration(part, part.rows.body if part.rows else None)
+        for part in _policies(program, cell, slot)
+    ]
+    entry.text = "\n".join(
+        [*(f"// {remark}" for remark in _remarks(program, cell, slot)), *written]
+    )
+    entry.tenant = (
+        slot.tenant.span.text if slot.tenant and slot.tenant.span.text != n.TENANT else ""
+    )
+    return entry
+
+
+def _grants(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[tuple[Value, str, n.Node]]:
+    """Yield what gives access to a slot without being a condition: roles and cascades."""
+    if (tenant := tenant_of(program)) and tenant.slot is slot:
+        for role in _roles(program):
+            text = f"the role `{role}` has the rights of a member"
+            yield v.apply(f"role {role}"), text, tenant.node
+    yield from _cascades(program, cell, slot)
+
+
+def _cascades(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[tuple[Value, str, n.Node]]:
+    for key in foreign_keys(cell):
+        if key.slot is slot and key.on_delete and restricting(program, slot, writes=True):
+            parent = slot_names(program).get(id(key.parent(program)))
+            change = "deletes the rows" if key.on_delete == CASCADE else "changes the rows"
+            text = f"a deletion in `{parent}` {change} whose `{key.path}` refers to it"
+            yield v.apply(f"{key.on_delete} {key.path} {parent}"), text, key.declaration
+
+
+def _remarks(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[str]:
+    """Yield what the source of a slot's policies does not show."""
+    if has_members_policy(slot):
+        roles = ", ".join(_roles(program))
+        yield "only for members of its tenant" + (f": {roles}" if roles else "")
+    own = (policy for policy in policies_of(program) if policy.slot is slot)
+    covered = {operation for policy in own for operation in policy.operations}
+    if uncovered := [operation for operation in OPERATIONS if operation not in covered]:
+        yield f"no policy restricts: {', '.join(uncovered)}"
+    yield from (text for _, text, _ in _cascades(program, cell, slot))
+
+
+def _roles(program: Program) -> list[str]:
+    """Return the roles in a tenant, if they are variants."""
+    tenant = tenant_of(program)
+    return sorted(program.sums.get(infer(program).result(tenant.role).name, ())) if tenant else []
+
+
+# --- Source ---------------------------------------------------------------------------------------
+
+
+@per_program
+def written_cells(program: Program) -> dict[str, n.Cell]:
+    """Return the cells as the files have them, before loading has expanded anything."""
+    cells = [cell for module in program.modules for cell in module.cells]
+    for cell in cells:  # grows during iteration
+        cells += (inner for interior in sections(cell, n.Interior) for inner in interior.cells)
+    return {cell.name: cell for cell in cells if cell.kind != "type"}
+
+
+def _policies(program: Program, cell: n.Cell, slot: n.Slot) -> list[n.Policy | n.Tenant]:
+    parts = written_cells(program).get(cell.name, cell).sections
+    return [x for x in parts if isinstance(x, n.Policy | n.Tenant) and x.slot == slot.name]
+
+
+def helper_sources(program: Program) -> dict[str, str]:
+    """Return the source of each handler and constant that policies use, by its qualified name."""
+    tenant, cells = tenant_of(program), written_cells(program)
+    roots = [*(policy.body for policy in policies_of(program)), *([tenant.role] if tenant else [])]
+    sources: dict[str, str] = {}
+    users = []
+    for body in effects_of(program).graph.reachable(roots):
+        if written := handlers_of(cells.get(body.cell.name, body.cell)).get(body.name):
+            sources[f"{body.cell.name}.{body.name}"] = declaration(written, written.body)
+        users.append((body.cell.name, body.handler.span.text if body.handler else ""))
+    constants = [("", constant) for module in program.modules for constant in module.consts]
+    constants += ((name, x) for name, cell in cells.items() for x in sections(cell, n.Const))
+    for user, text in users:  # grows during iteration
+        words = set(IDENTIFIER.findall(text))
+        for owner, constant in constants:
+            if (
+                constant.name in words
+                and (name := f"{owner or user}.{constant.name}") not in sources
+            ):
+                sources[name] = declaration(constant)
+                users.append((owner or user, constant.span.text))
+    return dict(sorted(sources.items()))

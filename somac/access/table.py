@@ -1,0 +1,52 @@
+"""The access table as data: the source that a reviewer reads, and the fingerprints that decide."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ..frontend.source import Span
+from .values import Value
+
+FINGERPRINT_LENGTH = 12
+
+
+def fingerprint(value: Value, ignores_wording: bool = False) -> str:
+    return (value.outline if ignores_wording else value.digest)[:FINGERPRINT_LENGTH]
+
+
+class Reason(NamedTuple):
+    """The line and the code behind a fingerprint."""
+
+    text: str
+    location: Span
+
+
+@dataclass
+class Entry:
+    """What is recorded of a slot or a route. Its `text` is for reviewers.
+
+    A route may gain `required` fingerprints and lose `allowed` ones, but not the reverse. Its
+    `identity` survives a new name. For a slot, `required` has the condition of each operation, and
+    `tenant` its annotation. Only the entries of a loaded program have a `location`, `reasons`, and
+    know whether the route `bypasses` a policy and from which slots it has `copied` values.
+    """
+
+    text: str
+    identity: str = ""
+    required: list[str] = field(default_factory=list)
+    allowed: list[str] = field(default_factory=list)
+    tenant: str = ""
+    location: Span | None = field(default=None, compare=False)
+    reasons: dict[str, Reason] = field(default_factory=dict, compare=False)
+    bypasses: bool = field(default=False, compare=False)
+    copied: set[str] = field(default_factory=set, compare=False)
+
+
+class Table(NamedTuple):
+    """The entries by name, and the source of the helpers and constants that policies use."""
+
+    slots: Mapping[str, Entry]
+    helpers: Mapping[str, str]
+    routes: Mapping[str, Entry]

@@ -1,0 +1,76 @@
+"""The law that no small edit widens access unseen.
+
+For each mutant of a program's policies, guards and bypassing code, `soma access --check` fails, or
+the solver has proved that the policies are no wider.
+"""
+
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from somac.access import earlier_version, recording
+from somac.access.comparison import Kind, changes_since
+from somac.check import check
+from somac.frontend.diagnostics import Severity
+from somac.frontend.parser import parse
+from somac.load import load, load_text
+from somac.manifest import load_manifest
+from somac.resolve.access.rights import rights_of
+from somac.resolve.code.effects import effects_of
+from somac.verify.access_table import route_name
+from tests.compiler.access.code_mutants import mutants_of
+from tests.support.commands import call_soma
+
+PROGRAMS = Path(__file__).with_name("programs")
+NAMES = ("starter", "clinic", "shop", "social")
+INVALID, FAILS, PROVED, UNSEEN = "does not compile", "fails", "proved no wider", "unseen"
+
+
+class MutantTrial:
+    """The recorded table of one program, and its mutants."""
+
+    def __init__(self, name, folder):
+        main = PROGRAMS / name / "main.cell"
+        if name == "starter":
+            call_soma("new", folder / name, "--template", "product").check()
+            main = folder / name / "main.cell"
+        self._parse = cache(parse)
+        self._program, self._manifest = load(main).program, load_manifest(main)[0]
+        self._recorded = recording.table_of(self._program)
+        self.mutants = mutants_of(self._program)
+
+    def outcome(self, mutant):
+        main, path = self._program.source, mutant.span.source.path
+        text = mutant.source if path == main.path else main.text
+        unsaved = {Path(path).resolve(): mutant.source}
+        if (program := load_text(text, main.path, unsaved, parser=self._parse).program) is None:
+            return INVALID
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(earlier_version, "parse", self._parse)
+            # One failure decides, and the nearest route is the likeliest to have it.
+            nearest, every = self._nearest_route(mutant.body), recording.entry_points
+
+            def only_nearest(version):
+                return [body for body in every(version) if route_name(body) == nearest]
+
+            for routes in (only_nearest, every):
+                patch.setattr(recording, "entry_points", routes)
+                table = recording.table_of(program)
+                changes = changes_since(self._recorded, table, program, self._manifest)
+                assert all(change.kind is not Kind.RENAMED for change in changes), str(mutant)
+                if any(change.fails for change in changes):
+                    return FAILS
+        if any(found.severity is Severity.ERROR for found in check(program, self._manifest)):
+            return INVALID
+        is_proved = any(change.is_proved for change in changes)
+        return PROVED if is_proved and mutant.region == "policy" else UNSEEN
+
+    def _nearest_route(self, body):
+        graph, successors = effects_of(self._program).graph, rights_of(self._program).successors
+        routes = recording.entry_points(self._program)
+        reached = {route_name(x): graph.reachable([x], successors) for x in routes}
+        users = (
+            name for name, bodies in reached.items() if any(x.root is body.root for x in bodies)
+        )
+        return min(users, key=lambda name: len(reached[name]), default=None)
