@@ -123,6 +123,15 @@ async def crowd(one, size, *call):
     return results
 
 
+def most_runs(calls):
+    """Return how often some calls that take rows from one range may run, whatever their timing.
+
+    Reruns take turns, so one can lose only to a first run, which then needs no rerun of its own.
+    The first winner makes no rerun lose.
+    """
+    return 2 * calls - 1
+
+
 @pytest.mark.parametrize("is_cold", [False, True])
 def test_calls_that_query_and_write_do_not_keep_rerunning(setup, monkeypatch, is_cold):
     """They run twice if they wait for another row after the query, and otherwise once."""
@@ -137,8 +146,34 @@ def test_calls_that_query_and_write_do_not_keep_rerunning(setup, monkeypatch, is
                 batches.clear()
                 assert len(set(await crowd(one, 8, "claim", query))) == 8
                 waits = is_cold or query == "state"
-                assert len(runs) <= (18 if waits else 8), query
+                assert len(runs) <= (most_runs(8) if waits else 8), query
                 assert waits or len(setup[0]) > 1 or len(batches) <= 4, query
+
+    run(test)
+
+
+def test_calls_that_lose_rows_of_different_shards_share_one_queue(shard_urls, monkeypatch):
+    """Half of the calls start after the first has taken its row, and so choose the next one."""
+
+    async def test():
+        async with node(shard_urls[:2], SHARDED) as other, node(shard_urls[:2], SHARDED) as one:
+            owner = one.store.databases.placement.final.owner
+            assert owner("0/0") != owner("0/1")
+            await other("fill", 20)
+            commit, has_committed = one.store.commit, trio.Event()
+
+            def noting(transaction):
+                has_committed.set()
+                return commit(transaction)
+
+            async def late_crowd():
+                await has_committed.wait()
+                await crowd(one, 6, "claim", "first")
+
+            monkeypatch.setattr(one.store, "commit", noting)
+            runs = counted(monkeypatch, one.store, "begin")
+            await together([(crowd, one, 6, "claim", "first"), (late_crowd,)])
+            assert len(runs) <= most_runs(12)
 
     run(test)
 

@@ -26,6 +26,7 @@ from ..layout.table import PostgresTable, RowId, Write
 if TYPE_CHECKING:
     from ....core.backends.tables.read_set import ReadSet
     from ....core.backends.tables.table import Table
+    from ....core.storage.indexes import Index
 
 
 class Outcome:
@@ -60,10 +61,19 @@ class Outcome:
 
 
 class Rivalry(NamedTuple):
-    """The start of a range from which calls take rows, as from a queue."""
+    """The start of a range from which calls take rows, as from a queue.
 
-    source: object
+    It is the same in all shards. Otherwise each would have its own queue of reruns, and these
+    would overtake each other.
+    """
+
+    table: str
+    table_index: Index | None
     low: bytes
+
+    @classmethod
+    def of(cls, read: CachedRead) -> Rivalry:
+        return cls(read.index.table.name, read.index.index, read.request.low)
 
 
 class Route(Enum):
@@ -129,7 +139,7 @@ class Member:
             if isinstance(read, CachedRead) and any(
                 write.table in read.tables and write.key in read.seen for write in self.writes
             ):
-                return Rivalry(read.index, read.request.low)
+                return Rivalry.of(read)
         return None
 
     def merge_claims_into(self, claims: dict[IdCounter, Claim]) -> None:
@@ -147,7 +157,8 @@ class Member:
         """Return a conflict whose reruns queue for a range, since each may use another row."""
         if isinstance(read, CachedRead):
             kind = Overtaken if self.speculates else Busy
-            return kind(table.name, self.rivalry or (read.index, read.request.low))
+            # A plain tuple names the same queue, but holds up no newcomers.
+            return kind(table.name, self.rivalry or tuple(Rivalry.of(read)))
         return Busy(table.name, read.query)
 
     def range_conflict(
