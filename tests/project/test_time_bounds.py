@@ -55,16 +55,25 @@ def flows(function):
 
 
 def durations_in(function, helpers):
-    """Return the names that hold or return a time difference, given the `helpers` that do."""
+    """Return the names that hold or return a time difference, and those that hold a clock's time.
+
+    `helpers` are the earlier functions that return a difference.
+    """
     pending = [(targets, names_in(value), ast.unparse(value)) for targets, value in flows(function)]
+    readings = {x for targets, _, code in pending if CLOCK.match(code) for x in targets}
     durations, count = set(helpers), -1
     while count != len(durations):
         count = len(durations)
         for targets, sources, code in pending:
             is_measured = CLOCK.search(code) and re.search(r" - |timeit|\.elapsed", code)
-            if is_measured or sources & durations:
+            if is_measured or sources & durations or is_difference(code, readings):
                 durations |= targets
-    return durations
+    return durations, readings
+
+
+def is_difference(code, readings):
+    """Return whether code subtracts one stored reading of a clock from another."""
+    return any({*pair} <= readings for pair in re.findall(r"(\w+) - (\w+)", code))
 
 
 def bounded_sides(assertion):
@@ -85,12 +94,16 @@ def time_bounds(source):
         return []
     helpers, lines = set(), []
     for definition in ast.parse(source).body:
-        durations = durations_in(definition, helpers)
+        durations, readings = durations_in(definition, helpers)
         helpers |= durations & {getattr(definition, "name", "")}
         for node in ast.walk(definition):
             sides = bounded_sides(node) if isinstance(node, ast.Assert) else ()
-            if any(CLOCK.search(ast.unparse(x)) or names_in(x) & durations for x in sides):
-                lines.append(node.lineno)
+            for side in sides:
+                code = ast.unparse(side)
+                is_timed = CLOCK.search(code) or is_difference(code, readings)
+                if is_timed or names_in(side) & durations:
+                    lines.append(node.lineno)
+                    break
     return lines
 
 
@@ -103,6 +116,7 @@ def time_bounds(source):
         ("assert response.elapsed.total_seconds() <= 1", True),
         ("took = time.time() - began; each = took / 9; assert 0 < each < 1", True),
         ("times.append(perf_counter() - began); assert max(times) < 1", True),
+        ("start = time.monotonic(); end = time.monotonic(); assert end - start < 1", True),
         ("assert measure(2000) < 2 * measure(1000)", True),
         ("assert time.monotonic() - began > 1", False),
         ("assert time.monotonic() < deadline", False),

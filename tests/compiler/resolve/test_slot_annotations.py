@@ -38,7 +38,7 @@ def program_with(annotations):
 def test_the_record_agrees_with_the_runtime(annotations):
     program, slot = program_with(annotations)
     record = slot_annotations(program, slot)
-    (cell,) = compile_program(program).cells
+    cell = compile_program(program).cells[-1]
     rules = rules_of(cell.soma_slots["rows"].props)
     assume(not record.ephemeral)  # `check` rejects the annotations that would make it persistent
     assert {x: getattr(record, x) for x in IN_BOTH} == {x: getattr(rules, x) for x in IN_BOTH}
@@ -76,11 +76,24 @@ def test_a_pass_sees_an_implied_annotation(soma_on):
     assert explanation("secret") == explanation("encrypted")
 
 
-MEANINGFUL = {"persistent", "ephemeral", "immutable", "versioned", "encrypted", "ttl", "retain"}
-MEANINGFUL |= {"capacity", "evict"}
+MEANINGFUL = {
+    name
+    for name, info in annotations_of(Target.SLOT).items()
+    if info.targets == (Target.SLOT,) and name not in ("public", "private", "local", "eventual")
+}
+"""The annotations of slots, except those whose words also mean something else."""
+MEANINGFUL -= {
+    "unique",
+    "indexed",
+    "references",
+    "reference",
+    "tenant",
+    "no_tenant",
+}  # by their nodes
 READERS = {
     "resolve/annotations/slot_annotations.py": "it makes the record",
     "resolve/annotations/scale_settings.py": "it names an annotation that `reference` excludes",
+    "resolve/annotations/custom_backends.py": "it helps to make the record",
     "check/storage/slot_properties.py": "it checks how they are written",
     "autofix/fixes.py": "it edits the source",
     "lsp/field_uses.py": "it tells arguments that are fields from other words",
@@ -89,14 +102,16 @@ READERS = {
 
 
 def compared_names(source):
-    """Return the annotations whose names some code compares or matches."""
-    tests = (x for x in ast.walk(ast.parse(source)) if isinstance(x, ast.Compare | ast.MatchValue))
+    """Return the annotations whose names some code compares, matches or keeps in a set."""
+    kinds = ast.Compare | ast.MatchValue | ast.Set
+    tests = (node for node in ast.walk(ast.parse(source)) if isinstance(node, kinds))
     parts = (part for test in tests for part in ast.walk(test))
     return {part.value for part in parts if isinstance(part, ast.Constant)} & MEANINGFUL
 
 
 def test_no_pass_tests_the_name_of_an_annotation():
     assert compared_names('any(p.name in ("ttl", "other") for p in slot.properties)') == {"ttl"}
+    assert compared_names('_TIMED = {"ttl", "retain"}') == {"ttl", "retain"}
     sources = {path: path.read_text("utf-8") for path in (ROOT / "somac").rglob("*.py")}
     readers = {
         path.relative_to(ROOT / "somac").as_posix()

@@ -2,6 +2,7 @@
 
 import pytest
 import trio
+from trio.testing import MockClock
 
 from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -164,4 +165,4 @@ def test_requests_wait_only_for_a_short_start():
             with pytest.raises(SomaError, match="stopped before it was ready"):
                 await stopped.invoke("fill", [])
 
-    trio.run(test)
+    trio.run(test, clock=MockClock(autojump_threshold=5))
