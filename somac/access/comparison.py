@@ -60,18 +60,20 @@ def changes_since(
 ) -> list[Change]:
     """Return the differences between a recorded table and the `current` one of a program."""
     changes = list(_Comparison(recorded, current, program, manifest).changes())
-    renames = likely_renames(program, recorded, current) if _failures(changes) else {}
+    renames = likely_renames(program, recorded, current) if _undecided(changes) else {}
     if renames and (earlier := with_earlier_names(program, renames)):
         others = list(_Comparison(recorded, table_of(earlier), earlier, manifest).changes())
-        if _failures(others) < _failures(changes):
+        if _undecided(others) < _undecided(changes):
             pairs = ", ".join(f"`{old}` is now `{new}`" for new, old in renames.items())
-            outcome = "" if _failures(others) else "; apart from that, access is no wider"
+            outcome = (
+                "" if any(x.fails for x in others) else "; apart from that, access is no wider"
+            )
             return [Change(Kind.RENAMED, f"renamed: {pairs}{outcome}"), *others]
     return changes
 
 
-def _failures(changes: list[Change]) -> int:
-    return sum(change.fails for change in changes)
+def _undecided(changes: list[Change]) -> int:
+    return sum(change.kind is Kind.CHANGED for change in changes)
 
 
 class _Comparison:

@@ -157,13 +157,15 @@ class Operations:
         with trace.inside(v.apply(node.name, *args)):
             item = v.item_of(args[0], trace.scope)
             for function in (arg for arg in node.args if isinstance(arg, n.Lambda)):
+                first_step = len(trace.steps)
                 is_item = len(function.params) == 1 and node.name != "reduce"
-                results.append(
-                    code.function(function)(item if is_item else v.apply("all", item, *args))
-                )
-                if _is_unchecked_scan(args[0]) and not results[-1].shows and node.name != "map":
-                    for test in conjuncts(function.written):
-                        self._note(Kind.FILTER, test, UNIT)
+                result = code.function(function)(item if is_item else v.apply("all", item, *args))
+                results.append(result)
+                if _is_unchecked_scan(args[0]) and not result.shows and node.name != "map":
+                    trace.steps[first_step:first_step] = (
+                        Step(Kind.FILTER, code.text(test), test, UNIT, trace.path)
+                        for test in conjuncts(function.written)
+                    )
         if node.name == "map":
             return v.with_item(v.apply("map", args[0], results[0]), results[0])
         return _pure(node.name, builtin, args, results)

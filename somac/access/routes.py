@@ -117,10 +117,12 @@ class RouteRecorder:
         return line
 
     def _add_guards(self) -> None:
-        """Record the conditions about the caller, on which the policies do not insist."""
+        """Record the conditions about the caller, and those about rows that are copied."""
+        sources = {copy.source for copy in self._copies}
         for step in self._trace.steps:
             if step.kind is Kind.REQUIREMENT:
-                if CALLER in step.value.uses:
+                tested = {origin.row.name for origin in step.value.uses if origin.row}
+                if CALLER in step.value.uses or tested & sources:
                     self._entry.required.append(fingerprint(step.value))
                     self._show(step)
             else:

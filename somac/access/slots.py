@@ -105,10 +105,8 @@ def _remarks(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[str]:
     if has_members_policy(slot):
         roles = ", ".join(_roles(program))
         yield "only for members of its tenant" + (f": {roles}" if roles else "")
-    own = (policy for policy in policies_of(program) if policy.slot is slot)
-    covered = {operation for policy in own for operation in policy.operations}
-    if uncovered := [operation for operation in OPERATIONS if operation not in covered]:
-        yield f"no policy restricts: {', '.join(uncovered)}"
+    if not any(policy.slot is slot for policy in policies_of(program)):
+        yield "no policy"
     yield from (text for _, text, _ in _cascades(program, cell, slot))
 
 

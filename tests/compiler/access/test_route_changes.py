@@ -1,0 +1,210 @@
+"""The fingerprints of guards, of code under a bypass and of copies."""
+
+import pytest
+
+from somac.access import evaluator
+from tests.compiler.access.versions import changes_between, kinds_between, route_text
+
+pytestmark = pytest.mark.slow
+
+DOCS = """
+cell type Doc { owner: String, text: String, remarks: String, open: Bool, parent: Int? }
+cell type Brief { text: String }
+cell type Notice { user: String, text: String }
+cell A {
+    memory {
+        docs: Map<Int, Doc> [persistent]
+        notices: Map<Int, Notice> [persistent]
+        admins: Map<String, Bool> [persistent, public]
+        board: Map<Int, String> [persistent, public]
+    }
+    policy "docs" for d in docs { d.owner == caller.user }
+    policy "notices" [read] for x in notices { x.user == caller.user }
+    policy "anybody notifies" [write] for x in notices { true }
+    on doc(id: Int) -> Doc { docs[id] ?? fail(404, "No such document.") }
+    on r(req: Request, id: Int, other: Int, word: String) [POST "/r", MARKS] { CODE }
+    MORE
+}
+"""
+
+
+def docs(code, marks="user, bypass_policies"):
+    """Return a program whose route has some code. What follows ` ;; ` is further handlers."""
+    code, _, more = code.partition(" ;; ")
+    return DOCS.replace("MARKS", marks).replace("CODE", code).replace("MORE", more)
+
+
+def versions(code, marks="user, bypass_policies"):
+    """Return the two programs that `«old»«new»` in the code or the marks stands for."""
+    parts = docs(code, marks).replace("»«", "«").replace("»", "«").split("«")
+    return ["".join(x for at, x in enumerate(parts) if at % 3 in (0, side)) for side in (1, 2)]
+
+
+OWNER = 'require doc(id).owner == req.user else 403 "Not yours."\n'
+UNDER_A_BYPASS = {
+    "a key": OWNER + "doc(«id»«other»).text",
+    "a dropped condition": f"«{OWNER}»«» doc(id).text",
+    "a condition that becomes optional": f'«»«if word != "" {{» {OWNER} «»«}}\n» doc(id).text',
+    "an early return": f"«»«if other > 0 {{ return doc(id).text }}\n» {OWNER} doc(id).text",
+    "a caught failure": "«check(req, id)»«try { check(req, id) }»\n doc(id).text"
+    f" ;; on check(req: Request, id: Int) {{ {OWNER} }}",
+    "an argument of an unmodelled builtin": 'require regex_test(«doc(id).text»«word», "^a") else 403 "No."\n doc(id).text',
+    "a returned field": "{ text: doc(id).text«»«, more: doc(id).remarks» }",
+    "a result type": "brief(id) ;; on brief(id: Int) -> «Brief»«Doc» { doc(id) }",
+    "a hidden field": 'without(doc(id), «"remarks"»«"text"»)',
+    "the test of a field": 'let d = doc(id)\n if «d.open»«!d.open» { d.text } else { "" }',
+    "a filter": "docs.values |> filter(d => d.open «&&»«||» d.owner == word) |> map(d => d.text)",
+    "a written value": "docs.set(id, { ...doc(id), owner: «doc(other).owner»«req.user» })",
+    "a write before its test": '«»«admins.set(req.user, true)\n»require admins.has(req.user) else 403 "No."\n«admins.set(req.user, true)\n»«»doc(id)',
+    "an error message": 'require doc(id).open else 403 "Closed«»«: {doc(id).text}»"',
+    "an error before its test": f'«{OWNER}»«»require doc(id).open else 403 "{{doc(id).text}}"\n«»«{OWNER}»',
+    "a variable in a loop": "let at = id\n for n in range(0, 3) { docs.delete(at)\n at = at + «1»«2» }",
+    "a break": "for d in docs.keys { «if d > id { break }\n»«» docs.delete(d) }",
+    "nested loops": "let all = docs.keys\n for a in all { for b in all { docs.set(a, doc(«a»«b»)) } }",
+    "a while loop": "let at = id\n while «doc(at).open»«true» { at = doc(at).parent ?? 0 }\n doc(at).text",
+    "a batch before its test": f"«{OWNER}»«»each 10 key in docs.keys {{ docs.delete(key) }}\n«»«{OWNER}»",
+    "a job": "later erase(«id»«other») ;; on erase(id: Int) { docs.delete(id) }",
+    "a callback": "later call(id) ;; on call(id: Int) -> Int [outside] { id }\n on call_done(id: Int, n: Int) { docs.delete(«id»«n») }",
+    "a receiver": "emit gone(id) [caller] ;; on gone(id: Int) { docs.delete(id«»« + 1») }",
+    "an event's audience": 'publish("shown", doc(id)) [«row docs[id]»«public»]',
+    "recursion": "up(id) ;; on up(id: Int) -> String { let d = doc(id)\n if d.parent == () { d.text } else { up(«d.parent»«id + 1») } }",
+    "a stored lambda": "let tests = [d => «d.open»«true»]\n filter(docs.values, tests[0])",
+    "a pattern": 'match doc(id) { { open: «true»«false», text } -> text, _ -> "" }',
+    "an identity": "sign_in(«req.user»«word»)",
+    "two draws": "let a = to_string(uuid())\n let b = to_string(uuid())\n docs.set(id, { ...doc(id), remarks: a })\n «b»«a»",
+}
+HARMLESS_UNDER_A_BYPASS = {
+    "a variable": OWNER + "«doc(id).text»«let found = doc(id)\n found.text»",
+    "a helper": f"«{OWNER}»«check(req, id)\n» doc(id).text ;; «»«on check(req: Request, id: Int) {{ {OWNER} }}»",
+    "an order": 'require «doc(id).open && id > other»«other < id && doc(id).open» else 403 "No."',
+    "a split condition": 'require id > 0 «&&»«else 403 "No."\n require» doc(id).open else 403 "No."',
+    "an `if` that fails": '«require doc(id).open else 403 "No."»«if !doc(id).open { fail(403, "No.") }»',
+    "a wording": 'require doc(id).open else «403 "Closed by {doc(id).owner}"»«404 "Shut by {doc(id).owner}"»',
+    "an unprotected field": "{ text: doc(id).text«»«, id» }",
+}
+
+
+@pytest.mark.parametrize("name", UNDER_A_BYPASS)
+def test_code_under_a_bypass_cannot_change_unseen(name):
+    (change,) = changes_between(*versions(UNDER_A_BYPASS[name]))
+    assert change.kind.value == "changed"
+    assert change.location.text.startswith("on r(")
+    assert change.details
+
+
+@pytest.mark.parametrize("name", HARMLESS_UNDER_A_BYPASS)
+def test_an_equivalent_edit_keeps_the_fingerprints(name):
+    assert changes_between(*versions(HARMLESS_UNDER_A_BYPASS[name])) == []
+
+
+@pytest.mark.parametrize(
+    "code",
+    [f"«»«{OWNER}» doc(id).text", "{ text: doc(id).text«, more: doc(id).remarks»«» }"],
+)
+def test_a_further_requirement_or_a_field_less_is_narrower(code):
+    assert kinds_between(*versions(code)) == {"narrower"}
+
+
+def test_calls_beyond_the_limit_are_fingerprinted_from_their_source(monkeypatch):
+    monkeypatch.setattr(evaluator, "NODES_PER_ROUTE", 1)
+    old, new = versions("shown(id) ;; on shown(id: Int) { doc(id).«text»«remarks» }")
+    assert "shown(…)" in route_text(old, "A.r")
+    assert kinds_between(old, new) == {"changed"}
+
+
+def test_the_else_of_a_step_is_a_branch():
+    flow = """flow(word, id, other) ;; on ask(id: Int) [outside] { id }
+        workflow flow(run: String, id: Int, other: Int) [bypass_policies] {
+            let key = «id»«other»
+            step asking: ask(id) else error { key = 0 }
+            docs.delete(key)
+        }"""
+    assert "changed" in kinds_between(*versions(flow, "user"))
+
+
+IS_ADMIN = "admins.has(req.user)"
+GUARDS = [
+    (f'«require {IS_ADMIN} else 403 "No."\n»«» docs.values', "user"),
+    (f'require {IS_ADMIN} «»«|| id > 0» else 403 "No."\n docs.values', "user"),
+    (f"«if !{IS_ADMIN} {{ return response(403, 0) }}\n»«» docs.values", "user"),
+    (f"«if {IS_ADMIN} {{»«» docs.delete(id) «}}»«»", "user"),
+    (
+        f'ok(req.user)\n docs.values ;; on ok(u: String) {{ require «admins.has(u)»«u != ""» else 403 "No." }}',
+        "user",
+    ),
+    ("docs.values", "«role(staff)»«user»"),
+    ("docs.values", "role(staff«»«, guest»)"),
+    ("board.values", "«user»«public»"),
+]
+
+
+@pytest.mark.parametrize(("code", "marks"), GUARDS)
+def test_a_guard_cannot_be_dropped_or_weakened(code, marks):
+    assert "changed" in kinds_between(*versions(code, marks))
+
+
+@pytest.mark.parametrize(
+    ("code", "marks"),
+    [
+        ('«require id > 0 else 400 "No."\n»«» docs.values', "user"),
+        ("docs.values", "«user»«public»"),
+        ("«doc(id).text»«doc(other)»", "user"),
+        ("«»«docs.set(id, { ...doc(id), text: word, open: true })»", "user"),
+        ("«»«notices.set(1, { user: doc(id).owner, text: doc(id).text })»", "user"),
+        ('«»«publish("shown", doc(id)) [row docs[id]]»', "user"),
+        ("«»«board.set(id, to_string(len(doc(id).text)))»", "user"),
+    ],
+)
+def test_code_within_the_policies_needs_no_review(code, marks):
+    assert changes_between(*versions(code, marks)) == []
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "«»«board.set(id, doc(id).text)»",
+        'board.set(id, "{doc(id).text}«»« {doc(id).remarks}»")',
+        "«if doc(id).open {»«» board.set(id, doc(id).text) «}»«»",
+        '«require doc(id).open else 409 "No."\n»«» board.set(id, doc(id).text)',
+        "notices.set(1, { user: «doc(id).owner»«word», text: doc(id).text })",
+        "notices.set(1, { user: «doc(other).owner»«word», text: doc(id).text })",
+        'docs.set(id, { ...doc(id), text: word })\n board.set(id, «"edited"»«word»)',
+        'publish("shown", doc(id).text) [«caller»«public»]',
+        'publish("shown", doc(id).text) [row docs[«id»«other»]]',
+        "later post(«word»«doc(id).text») ;; on post(text: String) { board.set(1, text) }",
+        "0 ;; every 1h { «»«for d in docs.values { board.set(1, d.text) }» }",
+    ],
+)
+def test_a_copy_to_other_readers_needs_a_review(code):
+    assert kinds_between(*versions(code, "user")) == {"changed"}
+
+
+def test_a_handler_that_authenticates_is_recorded():
+    code = (
+        "0 ;; on who(token: String) -> Caller? [authenticate] { { user: «doc(1).owner»«token» } }"
+    )
+    assert kinds_between(*versions(code, "user")) == {"changed"}
+
+
+def test_a_route_with_another_name_keeps_its_guards():
+    old, new = versions(f'«require {IS_ADMIN} else 403 "No."\n»«» docs.values', "user")
+    assert kinds_between(old, old.replace("on r(", "on listed(")) == {"equal"}
+    assert kinds_between(old, new.replace("on r(", "on listed(")) == {"equal", "changed"}
+
+
+def test_the_lines_are_in_the_words_of_the_program():
+    code = (
+        OWNER + "docs.values |> filter(d => d.parent == id && doc(other).open) |> map(d => d.text)"
+    )
+    assert route_text(docs(code), "A.r").splitlines() == [
+        "POST /r, for a user",
+        "read docs[id]",
+        "require docs[id] != ()",
+        "require doc(id).owner == req.user",
+        "read docs.values",
+        "  where d.parent == id",
+        "  where doc(other).open",
+        "read docs[other]",
+        "require docs[other] != ()",
+        "return docs: text",
+    ]

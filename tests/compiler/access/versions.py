@@ -1,0 +1,29 @@
+"""Records the table of one version of a program, and compares another with it."""
+
+from somac.access.comparison import changes_since
+from somac.access.recording import table_of
+from somac.check import check
+from somac.frontend.diagnostics import Severity
+from somac.manifest import Manifest
+from tests.support.programs import load_program
+
+
+def checked(source, edition="2028"):
+    program = load_program(source, edition)
+    errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
+    assert not errors, (errors, source)
+    return program
+
+
+def changes_between(old, new, edition="2028"):
+    assert old != new
+    program = checked(new, edition)
+    return changes_since(table_of(checked(old, edition)), table_of(program), program, Manifest())
+
+
+def kinds_between(old, new, edition="2028"):
+    return {change.kind.value for change in changes_between(old, new, edition)}
+
+
+def route_text(source, name):
+    return table_of(checked(source)).routes[name].text
