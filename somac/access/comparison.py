@@ -209,7 +209,7 @@ def _of_route(name: str, old: Entry | None, new: Entry) -> Iterator[Change]:
             yield Change(
                 Kind.CHANGED, f"`{name}` now {what}", new.location, _difference("", new.text)
             )
-        elif new.required:
+        elif new.is_recorded:
             yield Change(Kind.NARROWER, f"the guards of `{name}` are not recorded")
         return
     added = [new.reasons[x] for x in new.allowed if x not in old.allowed]

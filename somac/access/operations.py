@@ -187,6 +187,8 @@ class Operations:
                 return v.apply(use.name, *(self._code.call(x.callee, args[2:]) for x in edges))
         draw = [trace.drawn(use.name)] if use.effects & _DRAWS else []
         result = _pure(use.name, builtin, [*args, *draw], [])
+        if use.effects & Effect.RANDOM and "one-way" not in builtin.traits:
+            result = v.from_origin(result, v.Draw(None, result.digest), *result.shows)
         if use.effects & Effect.PUBLISH:
             self._send(node, result, "an event")
         elif use.effects & Effect.SIGN_IN or use.name == "issue_token":

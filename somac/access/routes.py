@@ -27,6 +27,7 @@ from .typed_values import any_request, argument_of
 from .values import CALLER, Origin, Value
 from .wording import WIDTH, shortened
 
+_USER = "a user"
 _VERBS = {Kind.READ: "read ", Kind.WRITE: "write ", Kind.FILTER: "  where "}
 
 
@@ -69,7 +70,6 @@ class RouteRecorder:
                 yield any_request() if param.name in requests else argument_of(self._program, param)
 
     def entry(self) -> Entry:
-        """Return the entry, which is not worth recording if it has no fingerprints."""
         entry, handler = self._entry, self._body.handler
         if _is_for_clients(self._body):
             entry.bypasses = self._identifies or any(step.bypasses for step in self._trace.steps)
@@ -79,21 +79,20 @@ class RouteRecorder:
                 self._add_guards()
         self._add_copies()
         access = enforced_access(self._program, handler) if handler else None
-        has_content = bool(entry.required or entry.allowed)
-        for guard in _declared_guards(access):
-            if has_content or guard != "a user" or not self._needs_user_anyway():
-                entry.required.append(fingerprint(v.apply(guard)))
+        guards = list(_declared_guards(access))
+        has_own_guard = bool(guards) and not (guards == [_USER] and self._needs_user_anyway())
+        entry.is_recorded = has_own_guard or bool(entry.required or entry.allowed)
+        entry.required += (fingerprint(v.apply(guard)) for guard in guards)
         paths = [f"{route.method} {route.path}" for route in handler.routes] if handler else []
         entry.identity = fingerprint(v.apply(repr(paths or self._body.name)))
-        entry.text = "\n".join([self._heading(paths, access), *_indented(self._lines)])
+        entry.text = "\n".join([self._heading(paths, guards), *_indented(self._lines)])
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
 
-    def _heading(self, paths: list[str], access: AccessPolicy | None) -> str:
+    def _heading(self, paths: list[str], guards: list[str]) -> str:
         if self._identifies or not _is_for_clients(self._body):
             return "called by the node"
-        callers = list(_declared_guards(access))
-        return f"{', '.join(paths) or 'a handler'}, for {' with '.join(callers) or 'anybody'}"
+        return f"{', '.join(paths) or 'a handler'}, for {' with '.join(guards) or 'anybody'}"
 
     def _needs_user_anyway(self) -> bool:
         """Return whether the policies reject an anonymous caller in all that the route does."""
@@ -166,7 +165,10 @@ class RouteRecorder:
 
     def _add_response(self) -> None:
         for part in v.leaves(self._result):
-            if part.is_unchecked or self._identifies:
+            has_secret = any(isinstance(origin, v.Draw) for origin in part.shows)
+            if has_secret:
+                self._lines[("return a random value",)] = None
+            if part.is_unchecked or has_secret or self._identifies:
                 fields = _fields_by_slot(x for x in part.shows if x.row and x.row.is_unchecked)
                 text = "; ".join(f"return {slot}: {', '.join(x)}" for slot, x in fields.items())
                 value = v.apply(text, part)
@@ -198,7 +200,7 @@ def _declared_guards(access: AccessPolicy | None) -> Iterator[str]:
     if access is None:
         return
     if access.user or access.roles:
-        yield "a user"
+        yield _USER
     for guard in (access, *access.also):
         if guard.roles:
             yield f"role({', '.join(sorted(guard.roles))})"

@@ -28,9 +28,11 @@ class Entry:
     """What is recorded of a slot or a route. Its `text` is for reviewers.
 
     A route may gain `required` fingerprints and lose `allowed` ones, but not the reverse. Its
-    `identity` survives a new name. For a slot, `required` has the condition of each operation, and
-    `tenant` its annotation. Only the entries of a loaded program have a `location`, `reasons`, and
-    know whether the route `bypasses` a policy and from which slots it has `copied` values.
+    `identity` survives a new name, and it `is_recorded` if it adds anything to the policies. For a
+    slot, `required` has the condition of each operation, and `tenant` its annotation.
+
+    Only the entries of a loaded program have the fields from `location` on: whether the route
+    `bypasses` a policy, and from which slots it has `copied` values.
     """
 
     text: str
@@ -38,6 +40,7 @@ class Entry:
     required: list[str] = field(default_factory=list)
     allowed: list[str] = field(default_factory=list)
     tenant: str = ""
+    is_recorded: bool = True
     location: Span | None = field(default=None, compare=False)
     reasons: dict[str, Reason] = field(default_factory=dict, compare=False)
     bypasses: bool = field(default=False, compare=False)

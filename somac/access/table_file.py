@@ -48,7 +48,7 @@ class NewerAccessFile(InvalidAccessFile):
 
 
 def recorded_routes(table: Table) -> dict[str, Entry]:
-    return {name: x for name, x in table.routes.items() if x.required or x.allowed}
+    return {name: x for name, x in table.routes.items() if x.is_recorded}
 
 
 def table_text(table: Table) -> str:

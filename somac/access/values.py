@@ -37,6 +37,10 @@ class Origin(NamedTuple):
     field: str
 
 
+class Draw(Origin):
+    """A random value, which may be a credential."""
+
+
 CALLER = Origin(None, "the caller")
 Origins = frozenset[Origin]
 _NONE: Origins = frozenset()
@@ -104,8 +108,8 @@ def string(text: str) -> Value:
     return replace(value, outline="sentence" if is_sentence else value.outline, literal=text)
 
 
-def from_origin(value: Value, origin: Origin) -> Value:
-    return replace(value, uses=value.uses | {origin}, shows=frozenset({origin}))
+def from_origin(value: Value, *origins: Origin) -> Value:
+    return replace(value, uses=value.uses.union(origins), shows=frozenset(origins))
 
 
 # --- Conditions -----------------------------------------------------------------------------------

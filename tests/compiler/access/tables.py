@@ -1,9 +1,10 @@
-"""A small program with a tenant, and the access table of a source."""
+"""A small program with a tenant, and the labels that format 1 records of a source."""
 
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
 from somac.prove.access.table import access_table
+from somac.verify.access_file import line_text
 from tests.support.programs import load_program
 
 TEAMS = """
@@ -45,6 +46,13 @@ def table_of(source, edition="2028"):
     errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
     assert not errors, (errors, source)
     return access_table(program, Manifest())
+
+
+def format_1_text(table):
+    """Return the access file that Soma 0.7.0 writes for a table, without its comments."""
+    policies = [line_text(line) for line in table.lines() if not line.route]
+    routes = [line_text(line) for line in table.lines() if line.route]
+    return "\n".join(["format = 1", "[policies]", *policies, "[routes]", *routes]) + "\n"
 
 
 def described(line):

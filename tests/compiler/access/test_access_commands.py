@@ -5,8 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from somac.verify.access_file import file_text, read_access_file
-from tests.compiler.access.tables import table_of
+from somac.access.recording import table_of
+from somac.access.table_file import file_text, read_access_file, recorded_routes
+from tests.compiler.access import tables
+from tests.compiler.access.versions import checked
 from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
@@ -34,68 +36,134 @@ def record():
     return call_soma("access", "--write").check().out
 
 
+def record_labels():
+    FILE.write_text(tables.format_1_text(tables.table_of(MAIN.read_text())))
+
+
+def words(text):
+    return " ".join(text.split())
+
+
 def test_a_project_without_the_file_gets_a_note():
     assert "no access table is recorded" in call_soma("verify", "--strict").check().out
-    assert '["user (own owner)"]' in call_soma("access").check().out
-    assert not FILE.exists()
+    assert POLICY in call_soma("access").check().out
+    unchecked = call_soma("access", "--check")
+    assert (unchecked.code, FILE.exists()) == (1, False)
+    assert "soma access --write" in unchecked.err
     record()
     assert "✓ no access beyond main.access.toml" in call_soma("verify", "--strict").check().out
-
-
-def test_wider_access_fails_until_it_is_recorded():
-    record()
-    MAIN.write_text(LEAKING)
-    failed = call_soma("verify", "--strict")
-    assert failed.code == 1
-    assert "wider access through `Notes.show`: user can now read `notes`" in failed.out
-    assert "main.cell:6" in failed.out
-    assert "soma run" in failed.out
-    assert "0 warnings, 1 failure" in failed.out
-    assert "wider access" in json.dumps(json.loads(call_soma("verify", "--json").out))
-    assert record().startswith('+ "Notes.show -> notes: read" = ["user"]\n')
-    assert call_soma("verify", "--strict").code == 0
-
-
-def test_removing_the_last_policy_is_wider_access():
-    record()
-    MAIN.write_text(PRIVATE.replace(POLICY, ""))
-    failed = call_soma("verify")
-    assert failed.code == 1
-    assert "anonymous (no policy) can now read" in failed.out
-    assert "`Notes.show`" in failed.out
-
-
-def test_narrower_access_only_warns():
-    MAIN.write_text(LEAKING)
-    record()
-    MAIN.write_text(PRIVATE)
-    assert "allows more than the program" in call_soma("verify", "--strict").check().out
-    assert record().startswith('- "Notes.show')
-
-
-def test_the_table_is_not_proved_without_the_rules_that_it_assumes():
-    record()
-    rule = 'rule "empty" [proved] for note in notes { note.text == "" }'
-    MAIN.write_text(PRIVATE.replace(POLICY, f"{POLICY}\n{rule}"))
-    assert "no access beyond main.access.toml (inconclusive" in call_soma("verify").out
+    assert "✓ no access beyond main.access.toml" in call_soma("access", "--check").check().out
 
 
 @pytest.mark.parametrize(
-    "content", [b"<<<<<<< HEAD\n", b"", b"\xff\x00\xfe", b'format = 1\n[routes]\n"a: read" = [1]']
+    ("recording", "sentence"),
+    [
+        (record, "`Notes.show` now gets around the policies"),
+        (record_labels, "wider access through `Notes.show`: user can now read `notes`"),
+    ],
+)
+def test_wider_access_fails_until_it_is_recorded(recording, sentence):
+    recording()
+    MAIN.write_text(LEAKING)
+    failed, compared = call_soma("verify", "--strict"), call_soma("access", "--check")
+    for outcome in (failed, compared):
+        assert outcome.code == 1
+        assert sentence in outcome.out
+        assert "main.cell:6" in outcome.out
+    assert "soma run" in failed.out
+    assert "0 warnings, 1 failure" in failed.out
+    assert sentence in json.dumps(json.loads(call_soma("verify", "--json").out))
+    assert (sentence in record()) == (recording is record)
+    assert call_soma("verify", "--strict").code == 0
+    assert record().endswith("Nobody's access has changed.\n")
+
+
+def test_a_wider_policy_fails_with_an_example():
+    record()
+    MAIN.write_text(PRIVATE.replace("caller.user }", 'caller.user || note.text == "" }'))
+    for command in (["verify"], ["access", "--check"]):
+        failed = call_soma(*command)
+        assert failed.code == 1
+        assert 'now: || note.text == ""' in failed.out
+        assert 'caller: the user "id1"' in failed.out
+        assert 'text = ""' in failed.out
+
+
+def test_an_unchanged_program_and_a_changed_route_need_no_solver(monkeypatch):
+    monkeypatch.setattr("somac.prove.smt.solver.Solver._send", None)
+    record()
+    assert call_soma("access", "--check").code == 0
+    MAIN.write_text(LEAKING)
+    assert "now gets around" in call_soma("access", "--check").out
+
+
+@pytest.mark.parametrize(
+    ("recording", "sentences"),
+    [
+        (record, ["more callers can now read, insert, update, delete rows", "now: // no policy"]),
+        (record_labels, ["anonymous (no policy) can now read", "`Notes.show`"]),
+    ],
+)
+def test_removing_the_last_policy_is_wider_access(recording, sentences):
+    recording()
+    MAIN.write_text(PRIVATE.replace(POLICY, ""))
+    failed = call_soma("verify")
+    assert failed.code == 1
+    assert all(sentence in words(failed.out) for sentence in sentences), failed.out
+
+
+@pytest.mark.parametrize("recording", [record, record_labels])
+def test_narrower_access_only_warns(recording):
+    MAIN.write_text(LEAKING)
+    recording()
+    MAIN.write_text(PRIVATE)
+    assert "allows more than the program" in call_soma("verify", "--strict").check().out
+    assert record().startswith("`Notes.show` does less") == (recording is record)
+
+
+def test_labels_are_never_called_proved_and_get_a_note():
+    record_labels()
+    summary = words(call_soma("verify", "--strict").check().out)
+    assert "~ no access beyond main.access.toml" in summary
+    assert "has format 1, whose check misses" in summary
+    assert "has format 1" in call_soma("access", "--check").check().out
+    assert "had format 1" in call_soma("access", "--write").check().err
+
+
+def test_the_table_assumes_no_rule():
+    """A rule that is still to be proved would make the wider policy look equal."""
+    record()
+    rule = 'rule "filled" [proved] for note in notes { note.text != "" }'
+    wider = POLICY.replace("caller.user", 'caller.user || note.text == ""')
+    MAIN.write_text(PRIVATE.replace(POLICY, f"{wider}\n{rule}"))
+    assert "wider access" in call_soma("access", "--check").out
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"<<<<<<< HEAD\n",
+        b"",
+        b"\xff\x00\xfe",
+        b'format = 1\n[routes]\n"a: read" = [1]',
+        b"format = 2\nslots = 1",
+        b"format = 2\n[routes]\na = 'without fingerprints'",
+        b"format = 2\n[slots.notes]\npolicies = ''\n[fingerprints.slots]\nnotes = '/ 12 /'",
+    ],
 )
 def test_a_damaged_file_fails_until_it_is_written_again(content):
     FILE.write_bytes(content)
     failed = call_soma("verify")
     assert failed.code == 1
-    assert "soma access --write" in " ".join(failed.out.split())
+    assert "soma access --write" in words(failed.out)
     record()
-    assert FILE.read_text() == file_text(table_of(PRIVATE))
+    assert FILE.read_text() == file_text(table_of(checked(PRIVATE)))
 
 
 def test_a_newer_file_is_not_replaced():
-    FILE.write_text("format = 2\n")
+    FILE.write_text("format = 3\n")
     failed = call_soma("access", "--write")
-    assert (failed.code, FILE.read_text()) == (1, "format = 2\n")
+    assert (failed.code, FILE.read_text()) == (1, "format = 3\n")
     assert "upgrade Soma" in failed.err
 
 
@@ -105,17 +173,25 @@ def test_a_program_with_errors_records_nothing():
     assert not FILE.exists()
 
 
+def test_writing_and_checking_exclude_each_other():
+    assert call_soma("access", "--write", "--check").code == 2
+    assert not FILE.exists()
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_file_reads_back_with_any_role_name(encoding):
-    test = 'contains(caller.roles, "ü (a; \\"b\\")") || note.owner =='
-    table = table_of(LEAKING.replace("note.owner ==", test))
+    test = """contains(caller.roles, "ü (a; \\"b\\") '''") || note.owner =="""
+    source = LEAKING.replace("note.owner ==", test)
+    table, labels = table_of(checked(source)), tables.table_of(source)
     FILE.write_text(file_text(table), encoding, newline="\r\n")
-    assert read_access_file(MAIN).lines() == table.lines()
+    assert read_access_file(MAIN) == table._replace(routes=recorded_routes(table))
+    FILE.write_text(tables.format_1_text(labels), encoding, newline="\r\n")
+    assert read_access_file(MAIN).lines() == labels.lines()
 
 
 def test_the_documentation_shows_the_table():
     MAIN.write_text(LEAKING)
     call_soma("doc").check()
     page = Path("site/index.html").read_text()
-    assert "<td>user (own owner)</td>" in page
-    assert "<td>Notes.show</td>" in page
+    assert "note.owner == caller.user" in page
+    assert "return notes: owner, text" in page

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
+from somac.access import recording
 from somac.prove.access import conditions, row_lemmas, table, traced_memory, tracer, traces
 from somac.prove.smt import terms
 from somac.prove.symbolic.execution import Execution
@@ -17,7 +18,7 @@ from somart import SomaError
 from somart.testing import TestApp
 from tests.compiler.access import access_programs as programs
 from tests.compiler.access.tables import table_of
-from tests.support.programs import compile_text
+from tests.support.programs import compile_text, load_program
 from tests.support.soak_cases import ci_keeps
 
 ROLES = {(1, "ann"): "Admin", (1, "bob"): "Member", (2, "eve"): "Admin", (2, "bob"): "Member"}
@@ -78,9 +79,19 @@ def applies(grant, call, row, role, docs):
     return grant.who in classes and all(holds.get(x, True) for x in grant.conditions)
 
 
+def is_in_format_2(table, call, slot, operation):
+    """Return whether the text of the table shows that a route does this despite the policies."""
+    text = table.routes[f"A.{call.route}"].text
+    if operation == "copy to board":
+        return "copy docs to board" in text or "write board.set" in text
+    is_cascade = slot == "remarks" and "a deletion in `docs`" in table.slots[slot].text
+    return is_cascade or f"{'read' if operation == 'read' else 'write'} {slot}" in text
+
+
 def trial(program, seed, capfd, calls=60):
     """Return the accesses that the table excludes, and the number of all accesses."""
     access, draw = table_of(program.source), Random(seed)
+    recorded = recording.table_of(load_program(program.source))
     excluded, count = [], 0
     with TestApp(compile_text(program.source), None) as app:
         fill(app, draw)
@@ -95,12 +106,13 @@ def trial(program, seed, capfd, calls=60):
             for slot, operation, row in accesses(app, call, capfd):
                 count += 1
                 grants = access.grants(f"A.{call.route}", slot, operation)
+                is_recorded = is_in_format_2(recorded, call, slot, operation)
                 if row is not None:
                     role = ROLES.get((row["org"], user))
                     if program.permits(slot, operation, row, user, role):
-                        grants = access.grants("", slot, operation)
+                        grants, is_recorded = access.grants("", slot, operation), True
                     grants = [x for x in grants if applies(x, call, row, role, docs)]
-                if not grants:
+                if not (grants and is_recorded):
                     excluded.append((call, slot, operation, row))
     return excluded, count
 

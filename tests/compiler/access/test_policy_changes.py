@@ -37,7 +37,7 @@ def sheets(condition, marks=""):
     ("narrow", "wide"),
     [
         (OWN, f"{OWN} || s.editor == caller.user"),
-        (f"{OWN} || {LISTED}", f"{OWN} || {LISTED} || s.readers == []"),
+        (f"{OWN} || {LISTED}", f"{OWN} || {LISTED} || len(s.readers) == 0"),
         (SENIOR, "level(caller.user) >= 10"),
         (f"{OWN} && s.until > now_ms()", OWN),
         (f"{OWN} && s.until > now_ms()", f"{OWN} && s.until >= now_ms()"),

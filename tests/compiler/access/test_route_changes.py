@@ -50,7 +50,6 @@ UNDER_A_BYPASS = {
     f" ;; on check(req: Request, id: Int) {{ {OWNER} }}",
     "an argument of an unmodelled builtin": 'require regex_test(«doc(id).text»«word», "^a") else 403 "No."\n doc(id).text',
     "a returned field": "{ text: doc(id).text«»«, more: doc(id).remarks» }",
-    "a result type": "brief(id) ;; on brief(id: Int) -> «Brief»«Doc» { doc(id) }",
     "a hidden field": 'without(doc(id), «"remarks"»«"text"»)',
     "the test of a field": 'let d = doc(id)\n if «d.open»«!d.open» { d.text } else { "" }',
     "a filter": "docs.values |> filter(d => d.open «&&»«||» d.owner == word) |> map(d => d.text)",
@@ -64,8 +63,8 @@ UNDER_A_BYPASS = {
     "a while loop": "let at = id\n while «doc(at).open»«true» { at = doc(at).parent ?? 0 }\n doc(at).text",
     "a batch before its test": f"«{OWNER}»«»each 10 key in docs.keys {{ docs.delete(key) }}\n«»«{OWNER}»",
     "a job": "later erase(«id»«other») ;; on erase(id: Int) { docs.delete(id) }",
-    "a callback": "later call(id) ;; on call(id: Int) -> Int [outside] { id }\n on call_done(id: Int, n: Int) { docs.delete(«id»«n») }",
-    "a receiver": "emit gone(id) [caller] ;; on gone(id: Int) { docs.delete(id«»« + 1») }",
+    "a callback": "later call(id) ;; on call(id: Int) -> Int [outside] { id + 1 }\n on call_done(id: Int, n: Int) { docs.delete(«id»«n») }",
+    "a receiver": "emit gone(id) [caller] ;; }\n cell B { on gone(id: Int) { docs.delete(id«»« + 1») }",
     "an event's audience": 'publish("shown", doc(id)) [«row docs[id]»«public»]',
     "recursion": "up(id) ;; on up(id: Int) -> String { let d = doc(id)\n if d.parent == () { d.text } else { up(«d.parent»«id + 1») } }",
     "a stored lambda": "let tests = [d => «d.open»«true»]\n filter(docs.values, tests[0])",
@@ -105,6 +104,13 @@ def test_a_further_requirement_or_a_field_less_is_narrower(code):
     assert kinds_between(*versions(code)) == {"narrower"}
 
 
+def test_the_result_type_decides_which_fields_are_returned():
+    old, new = (docs("doc(id)").replace(") [POST", f") -> {x} [POST") for x in ("Brief", "Doc"))
+    assert route_text(old, "A.r").endswith("return docs: text")
+    assert route_text(new, "A.r").endswith("return docs: open, owner, parent, remarks, text")
+    assert kinds_between(old, new) == {"changed"}
+
+
 def test_calls_beyond_the_limit_are_fingerprinted_from_their_source(monkeypatch):
     monkeypatch.setattr(evaluator, "NODES_PER_ROUTE", 1)
     old, new = versions("shown(id) ;; on shown(id: Int) { doc(id).«text»«remarks» }")
@@ -114,7 +120,7 @@ def test_calls_beyond_the_limit_are_fingerprinted_from_their_source(monkeypatch)
 
 def test_the_else_of_a_step_is_a_branch():
     flow = """flow(word, id, other) ;; on ask(id: Int) [outside] { id }
-        workflow flow(run: String, id: Int, other: Int) [bypass_policies] {
+        workflow flow(run: String, id: Int, other: Int) [bypass_policies, public] {
             let key = «id»«other»
             step asking: ask(id) else error { key = 0 }
             docs.delete(key)
@@ -129,7 +135,7 @@ GUARDS = [
     (f"«if !{IS_ADMIN} {{ return response(403, 0) }}\n»«» docs.values", "user"),
     (f"«if {IS_ADMIN} {{»«» docs.delete(id) «}}»«»", "user"),
     (
-        f'ok(req.user)\n docs.values ;; on ok(u: String) {{ require «admins.has(u)»«u != ""» else 403 "No." }}',
+        'ok(req.user)\n docs.values ;; on ok(u: String) { require «admins.has(u)»«u != ""» else 403 "No." }',
         "user",
     ),
     ("docs.values", "«role(staff)»«user»"),

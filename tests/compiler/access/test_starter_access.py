@@ -1,6 +1,7 @@
 """Mistakes in a product starter widen its recorded table, and harmless edits leave it alone.
 
-The edits go into the fixed starter of the benchmarks, which is smaller than the current one.
+The edits go into the fixed starter of the benchmarks, which is smaller than the current one. They
+are compared with its file of format 2, and with the one that Soma 0.7.0 wrote in format 1.
 """
 
 import shutil
@@ -8,11 +9,14 @@ import shutil
 import pytest
 
 from bench.grown.generator import write_base
+from somac.access.comparison import changes_since
+from somac.access.recording import table_of
+from somac.access.table_file import file_text, read_access_file
 from somac.input_files import access_path
 from somac.load import load
 from somac.manifest import load_manifest
 from somac.prove.access.table import access_table
-from somac.verify.access_file import file_text, read_access_file
+from tests.compiler.access.mutant_law import PROGRAMS
 from tests.support.commands import call_soma
 from tests.support.paths import ROOT
 
@@ -96,24 +100,40 @@ def edited(starter, folder, name, old, new):
     return folder / MAIN
 
 
-def table_at(path):
-    return access_table(load(str(path)).program, load_manifest(str(path))[0])
+def labels_at(path):
+    """Return the labels of a program, and those that 0.7.0 recorded for the unchanged starter."""
+    shutil.copy(PROGRAMS / "base.format1.toml", access_path(path))
+    labels = access_table(load(str(path)).program, load_manifest(str(path))[0])
+    return labels, read_access_file(path)
 
 
-def test_the_recorded_tables_are_current(tmp_path):
+def failures_at(path):
+    program, manifest = load(str(path)).program, load_manifest(str(path))[0]
+    changes = changes_since(read_access_file(path), table_of(program), program, manifest)
+    return [change.sentence for change in changes if change.fails]
+
+
+def test_the_recorded_tables_are_current(starter, tmp_path):
+    """Users' files have the same fingerprints, so a change of these would fail their checks."""
     call_soma("new", tmp_path, "--template", "product").check()
-    for path in (tmp_path / MAIN, ROOT / "examples/helpdesk/main.cell"):
-        assert file_text(table_at(path)) == access_path(path).read_text()
+    for path in (tmp_path / MAIN, starter / MAIN, ROOT / "examples/helpdesk/main.cell"):
+        assert file_text(table_of(load(str(path)).program)) == access_path(path).read_text()
 
 
 @pytest.mark.parametrize("name", HARMLESS)
 def test_a_harmless_edit_changes_no_line(starter, tmp_path, name):
     path = edited(starter, tmp_path, *HARMLESS[name])
-    assert file_text(table_at(path)) == access_path(path).read_text()
+    if name == "a checked bypass":  # Format 2 has every bypass reviewed.
+        assert failures_at(path) == ["`Notes.export` now gets around the policies"]
+    else:
+        assert failures_at(path) == []
+    labels, recorded = labels_at(path)
+    assert labels.beyond(recorded) == recorded.beyond(labels) == []
 
 
 @pytest.mark.parametrize("gain", MISTAKES)
 def test_a_mistake_is_beyond_the_recorded_table(starter, tmp_path, gain):
     path = edited(starter, tmp_path, *MISTAKES[gain])
-    gains = table_at(path).beyond(read_access_file(path))
-    assert gain in [" ".join((*entry.subject, str(entry.grant))) for entry in gains]
+    assert failures_at(path)
+    labels, recorded = labels_at(path)
+    assert gain in [" ".join((*x.subject, str(x.grant))) for x in labels.beyond(recorded)]
