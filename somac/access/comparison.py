@@ -23,6 +23,7 @@ from .earlier_version import likely_renames, with_earlier_names, with_recorded_p
 from .recording import table_of
 from .slots import OPERATIONS, condition_fingerprints, named_slots
 from .table import Entry, Table
+from .table_file import recorded_routes
 
 if TYPE_CHECKING:
     from ..prove.access.widening import PolicyComparison, Verdict
@@ -97,8 +98,11 @@ class _Comparison:
     # --- Slots ------------------------------------------------------------------------------------
 
     def _of_slot(self, name: str, old: Entry, new: Entry) -> Iterator[Change]:
+        # If a slot is gone, a cascade from it may just have another name now.
+        is_certain = self._recorded.slots.keys() <= self._current.slots.keys()
+        kind = Kind.WIDER if is_certain else Kind.CHANGED
         for added in (new.reasons[x] for x in new.allowed if x not in old.allowed):
-            yield Change(Kind.WIDER, f"wider access to `{name}`: {added.text}", added.location)
+            yield Change(kind, f"{kind.value} access to `{name}`: {added.text}", added.location)
         if {*old.allowed} - {*new.allowed}:
             yield Change(Kind.NARROWER, f"`{name}` has lost a role or a cascade")
         pairs = zip(OPERATIONS, old.required, new.required, strict=True)
@@ -189,7 +193,7 @@ class _Comparison:
     # --- Routes -----------------------------------------------------------------------------------
 
     def _of_routes(self) -> Iterator[Change]:
-        recorded = dict(self._recorded.routes)
+        recorded = recorded_routes(self._recorded)
         gone = {
             x.identity: name for name, x in recorded.items() if name not in self._current.routes
         }

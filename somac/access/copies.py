@@ -24,7 +24,7 @@ from .values import Origin, Row, Value
 
 
 class Copy(NamedTuple):
-    """A `field` of the slot `source` in a sink. `value` identifies who gets it, and when."""
+    """A `field` of the slot `source` in a sink. `value` says who gets what of it, and when."""
 
     source: str
     field: str
@@ -49,15 +49,19 @@ class CopyFinder:
                 for given in (origin for origin in part.shows if origin.row is None):
                     stored.setdefault(given, []).append(Origin(sink.rows[0], name))
         for sink in trace.sinks:
-            origins = {origin for x in sink.value.shows for origin in stored.get(x, [x])}
-            exposed = {(x.row.name, x.field) for x in origins if x.row and self._exposes(sink, *x)}
-            if not exposed:
-                continue
-            audience = v.apply(sink.name, all_hold(sink.path), *self._deciding_parts(sink))
-            for source, name in sorted(exposed):
-                yield Copy(source, name, sink, v.apply(f"copy {source}.{name}", audience))
+            for part in v.leaves(sink.value):
+                origins = (origin for x in part.shows for origin in stored.get(x, [x]))
+                exposed = {
+                    (x.row.name, x.field) for x in origins if x.row and self._exposes(sink, x)
+                }
+                for source, name in sorted(exposed):
+                    audience = v.outcome(
+                        sink.name, all_hold(sink.path), *self._deciding_parts(sink)
+                    )
+                    yield Copy(source, name, sink, v.apply(f"copy {source}.{name}", audience, part))
 
-    def _exposes(self, sink: Sink, source: Row | None, name: str) -> bool:
+    def _exposes(self, sink: Sink, origin: Origin) -> bool:
+        source, name = origin.row, origin.field
         if source is None or any(_is_same_row(source, target) for target in sink.rows):
             return False
         readers = set[str]().union(*map(self._readers, sink.rows))

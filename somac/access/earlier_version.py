@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.declarations.tenant_slots import NO_TENANT
 from ..frontend.parser import parse
 from ..frontend.program import Program, handlers_of, slots_of
@@ -19,10 +20,11 @@ from ..frontend.text_edits import Edit, apply_edits
 from ..load import load_text
 from .slots import named_slots, written_cells
 from .table import Table
-from .table_file import table_text
+from .table_file import recorded_routes
 from .wording import IDENTIFIER
 
 _NAME_OUTSIDE_IMPORT = re.compile(rf"(?m)^use .*|{IDENTIFIER.pattern}")
+_NOT_CODE = re.compile(r'"(?:\\.|[^"\\\n])*"|//.*')
 
 
 def _reloaded(program: Program, texts: Mapping[Source, str]) -> Program | None:
@@ -76,16 +78,24 @@ def _with_tenant(slot: n.Slot, annotation: str) -> str:
 
 def likely_renames(program: Program, recorded: Table, current: Table) -> dict[str, str]:
     """Return the earlier name of each declaration that seems to have taken another's place."""
-    before, after = (Counter(IDENTIFIER.findall(table_text(x))) for x in (recorded, current))
+    before, after = map(_names_in, (recorded, current))
     groups, lost, renames = list(_name_groups(program)), before - after, {}
-    for new, count in (after - before).items():
+    for new, count in sorted((after - before).items(), key=lambda word: word[0] in before):
         # If both names are declared side by side, the code has switched from one to the other.
         rivals = {name for group in groups if new in group for name in group}
         olds = [old for old in lost if lost[old] == count and old not in rivals]
-        if rivals and olds and new not in before:
+        if rivals and olds:
             renames[new] = olds[0]
             del lost[olds[0]]
     return renames
+
+
+def _names_in(table: Table) -> Counter[str]:
+    """Count the words of a table's code, without those of strings, remarks and route headings."""
+    texts = [*table.slots, *table.helpers, *table.helpers.values()]
+    texts += (f"{entry.tenant}\n{entry.text}" for entry in table.slots.values())
+    texts += (entry.text.partition("\n")[2] for entry in recorded_routes(table).values())
+    return Counter(IDENTIFIER.findall(_NOT_CODE.sub("", "\n".join(texts))))
 
 
 def _name_groups(program: Program) -> Iterator[set[str]]:
@@ -96,7 +106,9 @@ def _name_groups(program: Program) -> Iterator[set[str]]:
     yield {cell.name for cell in program.all_cells}
     yield from ({part.name for part in record.fields} for record in program.records.values())
     for cell in program.live:
-        yield from ({x.name for x in handler.params} for handler in handlers_of(cell).values())
+        for handler in handlers_of(cell).values():
+            variables = (x.name for x in walk(handler.body) if isinstance(x, n.Let))
+            yield {*(param.name for param in handler.params), *variables}
 
 
 def with_earlier_names(program: Program, renames: Mapping[str, str]) -> Program | None:

@@ -219,6 +219,9 @@ class Evaluator:
         if operator in ("&&", "||"):
             is_needed = Condition(left if operator == "&&" else v.negation(left))
             right = self._branch(is_needed, lambda: self.value(node.right), lambda: NEVER)
+            for operand, value in ((node.left, left), (node.right, right)):
+                if v.CALLER in value.uses:
+                    self._trace.words.setdefault(value.digest, self.text(operand))
             if self._keeps_order:
                 return v.outcome(f"{operator} in order", left, right)
             return v.junction(operator, (left, right))
@@ -281,7 +284,8 @@ class Evaluator:
             case n.Assign():
                 self._assign(node)
             case n.For(name, iterable):
-                self._loop(node, self.value(iterable), f"for {name} in {self.text(iterable)}")
+                names = self.text(node.pattern) if node.pattern else name
+                self._loop(node, self.value(iterable), f"for {names} in {self.text(iterable)}")
             case n.While(test):
                 self._loop(node, UNIT, f"while {self.text(test)}")
             case n.Each(_, iterable, step, rest):
@@ -315,6 +319,8 @@ class Evaluator:
     ) -> Value:
         """Evaluate both branches. The path goes on with what those need that do not leave."""
         entry, results, ends = self._trace.path, [], []
+        if condition.text:
+            self._trace.words.setdefault(condition.value.digest, condition.text)
         for taken, code in ((condition, then), (condition.opposite, otherwise)):
             self._trace.path, self._has_left = (*entry, taken), False
             results.append(code())

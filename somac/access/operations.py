@@ -10,7 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
-from ..frontend.program import Program
+from ..frontend.program import Program, sections
 from ..resolve.access.audiences import audience_of, named_row, named_slot
 from ..resolve.access.policies import restricting, slots_at
 from ..resolve.access.rights import rights_of
@@ -147,7 +147,10 @@ class Operations:
             return built
         if (use := self._effects.at(body, node)) and builtin:
             return self._with_effects(builtin, use, args)
-        return _pure(node.name, builtin, args, [])
+        result = _pure(node.name, builtin, [v.exact(x) if x.literal else x for x in args], [])
+        if node.name == "sse":
+            self._note(Kind.OUTPUT, node, result)
+        return result
 
     def _with_lambdas(self, builtin: Builtin, node: n.Call) -> Value:
         """Evaluate a builtin that applies lambdas to the items of its first argument."""
@@ -166,8 +169,11 @@ class Operations:
                         Step(Kind.FILTER, code.text(test), test, UNIT, trace.path)
                         for test in conjuncts(function.written)
                     )
+                trace.words.setdefault(result.digest, code.text(function.written))
         if node.name == "map":
             return v.with_item(v.apply("map", args[0], results[0]), results[0])
+        if not results[0].shows:
+            args[0] = v.guarded(args[0], results[0])
         return _pure(node.name, builtin, args, results)
 
     def _with_effects(self, builtin: Builtin, use: Operation, args: list[Value]) -> Value:
@@ -181,7 +187,8 @@ class Operations:
                     result = self._code.call(edge.callee, [UNIT, *args[1:2], *args[:1]])
                     if edge.callee.kind == "guard":
                         trace.requirements.append(v.apply("guard", trace.scope, result))
-            return self._on_rows(use, args)
+            ways = self._ways_to(args[1]) if use.effects & Effect.TRANSITION else []
+            return self._on_rows(use, [*args, *ways])
         if use.effects & Effect.DELEGATE:
             with trace.inside(v.apply(use.name, *args[:2])):
                 return v.apply(use.name, *(self._code.call(x.callee, args[2:]) for x in edges))
@@ -197,9 +204,16 @@ class Operations:
             self._note(Kind.OUTPUT, node, result)
         elif use.effects & _LEAVES and args:
             self._note(Kind.OUTPUT, node, trace.irrevocable(result))
-        elif use.effects & (Effect.READ_JOBS | Effect.READ_STREAM) and trace.as_system:
-            self._note(Kind.READ, node, result, bypasses=True)
+        elif use.effects & (Effect.READ_JOBS | Effect.READ_STREAM):
+            self._note(Kind.READ if trace.as_system else Kind.OUTPUT, node, result, trace.as_system)
         return result
+
+    def _ways_to(self, target: Value) -> list[Value]:
+        """Return the transitions to a state, which say for which entities a call succeeds."""
+        machines = (x for cell in self._program.all_cells for x in sections(cell, n.Machine))
+        edges = {(x.source, x.target) for machine in machines for x in machine.transitions}
+        named = [edge for edge in edges if edge[1] == target.literal]
+        return [v.apply(repr(edge)) for edge in sorted(named or edges)]
 
     def python(self, node: n.PythonCall) -> Value:
         result = v.apply(f"python {node.target}", *map(self._code.value, node.args))

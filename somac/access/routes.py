@@ -5,11 +5,14 @@ A route that stays within the policies has only its guards and copies, and most 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from textwrap import wrap
 
 from ..frontend import nodes as n
 from ..frontend.declarations.identity_handlers import identity_kind
+from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
 from ..resolve.access.policies import restricting
 from ..resolve.access.rights import client_handlers
@@ -21,10 +24,11 @@ from ..verify.access_table import slot_names
 from . import values as v
 from .copies import Copy, CopyFinder
 from .evaluator import Evaluator
+from .slots import tests_caller
 from .table import Entry, Reason, fingerprint
-from .trace import Kind, Path, Step, Trace, all_hold
-from .typed_values import any_request, argument_of
-from .values import CALLER, Origin, Value
+from .trace import Condition, Kind, Path, Step, Trace, all_hold
+from .typed_values import any_request, argument_of, constraints_of
+from .values import CALLER, Origin, Row, Value
 from .wording import WIDTH, shortened
 
 _USER = "a user"
@@ -56,6 +60,7 @@ class RouteRecorder:
     def __init__(self, program: Program, body: Body, copies: CopyFinder) -> None:
         self._program, self._body = program, body
         self._identifies = _identifies(program, body)
+        self._tests_caller = cache(partial(tests_caller, program))
         self._trace = Trace(as_system=self._identifies)
         self._result = Evaluator(program, self._trace).call(body, list(self._arguments()))
         self._copies = list(copies.copies_in(self._trace))
@@ -76,7 +81,9 @@ class RouteRecorder:
             if entry.bypasses:
                 self._add_bypass()
             else:
-                self._add_guards()
+                self._add_requirements()
+                self._add_guarded_steps(self._trace.steps)
+            self._add_guarded_fields()
         self._add_copies()
         access = enforced_access(self._program, handler) if handler else None
         guards = list(_declared_guards(access))
@@ -84,7 +91,8 @@ class RouteRecorder:
         entry.is_recorded = has_own_guard or bool(entry.required or entry.allowed)
         entry.required += (fingerprint(v.apply(guard)) for guard in guards)
         paths = [f"{route.method} {route.path}" for route in handler.routes] if handler else []
-        entry.identity = fingerprint(v.apply(repr(paths or self._body.name)))
+        unnamed = [re.sub(r"{.*?}", "{}", path) for path in paths]
+        entry.identity = fingerprint(v.apply(repr(unnamed or self._body.name)))
         entry.text = "\n".join([self._heading(paths, guards), *_indented(self._lines)])
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
@@ -115,38 +123,91 @@ class RouteRecorder:
         self._lines[(*_headings(step.path), line)] = None
         return line
 
-    def _add_guards(self) -> None:
-        """Record the conditions about the caller, and those about rows that are copied."""
+    def _add_requirements(self) -> None:
+        """Record those about the caller, and about protected rows that stand guard over others."""
         sources = {copy.source for copy in self._copies}
         for step in self._trace.steps:
             if step.kind is Kind.REQUIREMENT:
-                tested = {origin.row.name for origin in step.value.uses if origin.row}
-                if CALLER in step.value.uses or tested & sources:
+                rows = {origin.row for origin in step.value.uses if origin.row}
+                is_about_source = any(row.name in sources for row in rows)
+                if CALLER in step.value.uses or is_about_source or self._protects_more(rows):
                     self._entry.required.append(fingerprint(step.value))
                     self._show(step)
-            else:
-                self._add_guard_of(step)
 
-    def _add_guard_of(self, step: Step) -> None:
-        """Record the tests of the caller that lead to a step, as in `if is_admin(req.user) { … }`.
+    def _protects_more(self, rows: set[Row]) -> bool:
+        """Return whether only some users see these rows, while all could use another slot."""
+        if not any(self._tests_caller(row.slot, (READ,)) for row in rows):
+            return False
+        return any(
+            x.slot and not self._tests_caller(x.slot, x.operations) for x in self._trace.steps
+        )
 
-        Helpers often choose what to read for a caller, so only the route's own tests count for
-        reads, and the first read stands for all in the text.
+    def _add_guarded_steps(self, steps: Iterable[Step]) -> None:
+        """Record the tests of the caller that lead to steps, as in `if is_admin(req.user) { … }`.
+
+        The steps of one kind have one fingerprint, so that none can leave its guard unseen.
         """
-        is_read = step.kind in (Kind.READ, Kind.FILTER)
-        tests = tuple(x for x in step.path if x.heading and CALLER in x.value.uses)
-        tests = tuple(test for test in tests if test.is_own or not is_read)
-        if tests and step.kind is not Kind.FILTER:
-            subject = f"{step.operations} {slot_names(self._program).get(id(step.slot))}"
-            self._entry.required.append(fingerprint(v.apply(subject, all_hold(tests))))
-            headings = tuple(_headings(tests))
-            if not (is_read and any(line[: len(headings)] == headings for line in self._lines)):
+        kinds: dict[str, list[str]] = {}
+        shown: set[str] = set()
+        for step in steps:
+            if (tests := self._tests_before(step)) is None:
+                continue
+            kind = f"{step.operations} {slot_names(self._program).get(id(step.slot))}"
+            kinds.setdefault(kind, []).append(guard := all_hold(tests).digest)
+            if tests and not (
+                step.kind is Kind.READ and guard in shown
+            ):  # One read stands for all.
+                shown.add(guard)
                 self._show(step)
+        for kind, guards in kinds.items():
+            if {*guards} != {v.TRUE.digest}:
+                self._entry.required.append(fingerprint(v.apply(f"{kind} {sorted(guards)}")))
+
+    def _tests_before(self, step: Step) -> Path | None:
+        """Return the tests of the caller on the way to a step, or None if the step does not count.
+
+        Helpers often choose what to read for a caller, so a read counts only under the route's own
+        tests, and only if no returned field accounts for it.
+        """
+        tests = tuple(x for x in step.path if x.heading and CALLER in x.value.uses)
+        if step.kind in (Kind.WRITE, Kind.OUTPUT):
+            return tests
+        is_returned = any(x.row and x.row.slot is step.slot for x in self._result.shows)
+        if step.kind is not Kind.READ or is_returned:
+            return None
+        return tuple(test for test in tests if test.is_own) or None
+
+    def _add_guarded_fields(self) -> None:
+        """Record the tests of the caller on which it depends whether the response has a field."""
+        ways: dict[str, dict[str, set[str]]] = {}
+        behind: dict[str, set[tuple[str, str]]] = {}
+        for row, name, guards in self._result.shows:
+            if row and not row.is_unchecked:
+                way = v.junction("&&", guards).digest
+                ways.setdefault(row.name, {}).setdefault(name, set()).add(way)
+                for test in guards:
+                    behind.setdefault(self._trace.text_of(test), set()).add((row.name, name))
+        for slot, fields in ways.items():
+            # If all fields have the same guards, the type of the slot may change.
+            is_uniform = len({frozenset(digests) for digests in fields.values()}) == 1
+            for name, digests in fields.items():
+                if digests != {v.TRUE.digest}:
+                    subject = slot if is_uniform else f"{slot}.{name}"
+                    self._entry.required.append(
+                        fingerprint(v.apply(f"{subject} {sorted(digests)}"))
+                    )
+        for text, parts in sorted(behind.items()):
+            whole = {slot for slot in ways if parts.issuperset((slot, x) for x in ways[slot])}
+            names = (slot if slot in whole else f"{slot}.{name}" for slot, name in parts)
+            self._show_fields((Condition(v.TRUE, text),), "return", names)
 
     def _add_bypass(self) -> None:
         """Record all requirements, and all that is done as the system or with unchecked rows."""
         trace = self._trace
         self._entry.required += map(fingerprint, trace.requirements)
+        for param in self._body.handler.params if self._body.handler else ():
+            self._entry.required += map(fingerprint, constraints_of(self._program, param))
+        others = []
         for step in trace.steps:
             value = v.apply(step.kind.name, step.value, all_hold(step.path))
             if trace.has_commits:
@@ -160,7 +221,8 @@ class RouteRecorder:
             ):
                 self._allow(value, self._show(step), step.node, step.kind is Kind.OUTPUT)
             else:
-                self._add_guard_of(step)
+                others.append(step)
+        self._add_guarded_steps(others)
         self._add_response()
 
     def _add_response(self) -> None:
@@ -189,10 +251,11 @@ class RouteRecorder:
             self._entry.copied.add(source)
             self._show_fields(path, f"copy {source} to {target}:", [x.field for x in copies])
             for copy in copies:
-                self._allow(copy.value, f"copy {source} to {target}: {copy.field}", copy.sink.node)
+                text = f"copy {source} to {target}: {copy.field}"
+                self._allow(copy.value, text, copy.sink.node, ignores_wording=True)
 
     def _show_fields(self, path: Path, start: str, names: Iterable[str]) -> None:
-        for names_in_line in wrap(", ".join(dict.fromkeys(names)), WIDTH - len(start)):
+        for names_in_line in wrap(", ".join(sorted({*names})), WIDTH - len(start)):
             self._lines[(*_headings(path), f"{start} {names_in_line}")] = None
 
 

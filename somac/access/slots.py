@@ -57,6 +57,14 @@ def condition_fingerprints(program: Program, slot: n.Slot) -> list[str]:
     return fingerprints
 
 
+def tests_caller(program: Program, slot: n.Slot, operations: Iterable[str]) -> bool:
+    """Return whether the policies of some operations admit only certain users."""
+    policies = restricting(program, slot, writes=True)
+    applying = (policy for policy in policies if not {*policy.operations}.isdisjoint(operations))
+    conditions = policy_conditions(program, any_row(program, slot), applying)
+    return any(v.CALLER in condition.uses for condition in conditions)
+
+
 def named_slots(program: Program) -> dict[str, tuple[n.Cell, n.Slot]]:
     """Return the program's own slots, by their names in the table."""
     names = slot_names(program)

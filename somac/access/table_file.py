@@ -90,7 +90,10 @@ def read_access_file(program: str | Path) -> Table | AccessTable | None:
     """Return a program's recorded table, or None if it has no file. Raises InvalidAccessFile."""
     path = access_path(program)
     try:
-        document = tomllib.loads(decode_text(path.read_bytes()))
+        text = decode_text(path.read_bytes())
+        if re.search(r"(?m)^(<{7}|>{7}) ", text):  # Inside a string, they would be valid TOML.
+            raise ValueError("it has the markers of a merge conflict")
+        document = tomllib.loads(text)
         version = document.get("format")
         if isinstance(version, int) and version > FORMAT:
             raise NewerAccessFile(f"{path} has format {version}; upgrade Soma")

@@ -102,6 +102,20 @@ class Trace:
     first_requirement: int = 0
     """The number of requirements before the current transaction."""
     has_commits: bool = False
+    words: dict[str, str] = field(default_factory=dict)
+    """The source of the tests so far, by their digests."""
+
+    def text_of(self, test: Value) -> str:
+        """Return a test in the words of the program."""
+        if text := self.words.get(test.digest):
+            return text
+        if text := self.words.get(v.negation(test).digest):
+            return negated(text)
+        if test.operator == "!":
+            return negated(self.text_of(test.operands[0]))
+        if test.operator in ("&&", "||"):
+            return f" {test.operator} ".join(map(self.text_of, test.operands))
+        return "…"
 
     def add(self, step: Step) -> None:
         earlier = len(self.requirements)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import VALUE
 from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.program import Program
-from ..frontend.syntax.printer import param_text
 from . import values as v
 from .values import Origin, Row, Value
+
+_CREDENTIALS = (*CALLER_FIELDS, "headers", "cookies", "ip")
 
 
 def row_of(
@@ -25,26 +26,45 @@ def row_of(
 
 
 def argument_of(program: Program, param: n.Param) -> Value:
-    """Return what a client sends. Its type is part of it, because that limits the client."""
-    whole = apply_declaration(param)
-    if (record := program.records.get(param.type.name)) is None:
-        return v.from_origin(whole, Origin(None, param.name))
-    fields = {
-        x.name: v.from_origin(apply_declaration(x, whole), Origin(None, f"{param.name}.{x.name}"))
-        for x in record.fields
-    }
-    return v.record(fields)
+    """Return what a client sends. Its types are part of it, because they limit the client."""
+    whole = v.apply(f"argument {param.name} {_signature(program, param.type)} {param.default!r}")
+    if any(word in ("header", "cookie") for word, _ in param.type.notes):
+        whole = v.from_caller(whole)
+    return _expanded(program, param.type, whole, lambda path: Origin(None, f"{param.name}.{path}"))
 
 
-def apply_declaration(param: n.Param, *holders: Value) -> Value:
-    return v.apply(f"argument {param_text(param)} {param.type.constraints!r}", *holders)
+def constraints_of(program: Program, param: n.Param) -> Iterator[Value]:
+    """Yield what a request must satisfy, apart from the types of an argument."""
+    for path, part in _declared_parts(program, param.type, param.name):
+        yield from (v.apply(f"{path} {constraint!r}") for constraint in part.constraints)
 
 
 def any_request() -> Value:
     """Return the `req` of a handler, or the `caller` of a policy."""
     whole = v.apply("request")
-    fields = {x: replace(v.field(whole, x), uses=frozenset({v.CALLER})) for x in CALLER_FIELDS}
-    return replace(whole, fields=fields)
+    return replace(whole, fields={x: v.from_caller(v.field(whole, x)) for x in _CREDENTIALS})
+
+
+def _declared_parts(
+    program: Program, declared: n.TypeRef, path: str, outer: tuple[str, ...] = ()
+) -> Iterator[tuple[str, n.TypeRef]]:
+    """Yield a type and all types in it, each with its path."""
+    yield path, declared
+    for at, argument in enumerate(declared.args):
+        yield from _declared_parts(program, argument, f"{path}<{at}>", outer)
+    if (record := program.records.get(declared.name)) and declared.name not in outer:
+        for part in record.fields:
+            inner = f"{path}.{part.name}"
+            yield from _declared_parts(program, part.type, inner, (*outer, declared.name))
+
+
+def _signature(program: Program, declared: n.TypeRef) -> str:
+    """Return what identifies the structure of a type, whatever the names of its records."""
+    parts = (
+        (path, "" if part.name in program.records else part.name, part.optional)
+        for path, part in _declared_parts(program, declared, "")
+    )
+    return repr(sorted(parts))
 
 
 def _expanded(
@@ -78,8 +98,10 @@ def narrowed(program: Program, value: Value, declared: n.TypeRef) -> Value:
         item = narrowed(program, value.item, declared.args[0])
         return value if item is value.item else v.with_item(v.apply("items as", value, item), item)
     record = program.records.get(declared.name)
-    if record is None or value.fields is None:
-        return value
+    if record is None or value.fields is None:  # The value may show whatever the type declares.
+        is_plain = not any(origin.row for origin in value.shows) or not (record or declared.args)
+        signature = _signature(program, declared)
+        return value if is_plain else v.like(v.apply(f"as {signature}", value), value)
     kept = {
         part.name: narrowed(program, value.fields[part.name], part.type)
         for part in record.fields

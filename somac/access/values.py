@@ -31,10 +31,14 @@ class Row:
 
 
 class Origin(NamedTuple):
-    """A field of a row or, without a row, a part of the request."""
+    """A field of a row or, without a row, a part of the request.
+
+    The `guards` are the tests of the caller that must hold for a value to show it.
+    """
 
     row: Row | None
     field: str
+    guards: frozenset[Value] = frozenset()
 
 
 class Draw(Origin):
@@ -94,7 +98,12 @@ def apply(operator: str, *operands: Value, shows: Origins | None = None) -> Valu
 
 def outcome(operator: str, *operands: Value) -> Value:
     """Return a result that contains nothing of its operands, such as that of a test or a hash."""
-    return apply(operator, *operands, shows=_NONE)
+    return exact(apply(operator, *operands, shows=_NONE))
+
+
+def exact(value: Value) -> Value:
+    """Return a value whose sentences count, because they are compared and not just shown."""
+    return replace(value, outline=value.digest)
 
 
 UNIT, TRUE = apply("()"), apply("&&")
@@ -106,6 +115,11 @@ def string(text: str) -> Value:
     value = apply(f"string {text!r}")
     is_sentence = " " in text and any(character.isalpha() for character in text)
     return replace(value, outline="sentence" if is_sentence else value.outline, literal=text)
+
+
+def from_caller(value: Value) -> Value:
+    """Return a value whose tests are tests of the caller."""
+    return replace(value, uses=value.uses | {CALLER})
 
 
 def from_origin(value: Value, *origins: Origin) -> Value:
@@ -143,8 +157,34 @@ def choice(condition: Value, a: Value, b: Value) -> Value:
         return b
     if condition.operator == "!":
         return choice(condition.operands[0], b, a)
-    whole = apply("if", condition, a, b, shows=a.shows | b.shows)
+    shows = a.shows | b.shows
+    if CALLER in condition.uses:
+        # A test of whether a value is absent does not withhold that value.
+        is_absence = condition.operator == "==" and UNIT in condition.operands
+        common = a.shows & b.shows | (shows & shown_by(condition.operands) if is_absence else _NONE)
+        shows = common.union(
+            _with_guard(a.shows - common, condition),
+            _with_guard(b.shows - common, negation(condition)),
+        )
+    whole = apply("if", exact(condition), a, b, shows=shows)
     return with_either(whole, a, b, lambda x, y: choice(condition, x, y))
+
+
+def _with_guard(origins: Origins, test: Value) -> Origins:
+    guards = [part for part in parts_of("&&", test) if CALLER in part.uses]
+    return frozenset(x._replace(guards=x.guards.union(guards)) if x.row else x for x in origins)
+
+
+def guarded(value: Value, test: Value) -> Value:
+    """Return a value that is only shown if a test holds, like the items of a filter."""
+    if CALLER not in test.uses:
+        return value
+    return replace(
+        value,
+        shows=_with_guard(value.shows, test),
+        fields=value.fields and {x: guarded(part, test) for x, part in value.fields.items()},
+        item=value.item and guarded(value.item, test),
+    )
 
 
 def _digest(value: Value) -> str:

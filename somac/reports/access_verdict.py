@@ -144,7 +144,6 @@ class AccessReview:
         for change in (x for x in changes if x.kind is Kind.NARROWER):
             sentence = f"{self._path.name} allows more than the program: {change.sentence}"
             yield Finding("warning", sentence, counted=False, remarks=(("fix", LOSS_FIX),))
-            break
 
     @property
     def notes(self) -> list[str]:

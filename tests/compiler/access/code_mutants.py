@@ -41,7 +41,8 @@ def mutants_of(program):
     """Return each mutant once, in a fixed order."""
     mutants = {}
     for region, body, root in _regions(program):
-        edits = [*_Mutator(program, body).edits(root)]
+        mutator = _Mutator(program, body)
+        edits = [*(mutator.of_guard(root) if region == "guard" else mutator.edits(root))]
         if region == "bypass":
             edits += _added_fields(program, body)
         for kind, span, text in edits:
@@ -64,8 +65,10 @@ def _regions(program):
         yield "bypass", body, body.root
     for body in reached:
         for node in walk(body.root):
-            if isinstance(node, n.Require) and CALLER.search(node.constraint.span.text):
-                yield "guard", body, node
+            match node:
+                case n.Require(test) | n.If(test) | n.Call("filter", (_, n.Lambda(_, test))):
+                    if CALLER.search(test.span.text):
+                        yield "guard", body, node
 
 
 def _without_roles(body):
@@ -105,6 +108,15 @@ class _Mutator:
             yield from self.of_conditions(node)
             yield from self.of_constants(node)
             yield from self.of_arguments(node)
+
+    def of_guard(self, node):
+        """Yield the edits of a guard's test, without those of the code that it guards."""
+        match node:
+            case n.If(test) | n.Call(_, (_, n.Lambda(_, test))):
+                yield from self.of_conditions(node)
+                yield from self.edits(test)
+            case _:
+                yield from self.edits(node)
 
     def of_conditions(self, node):
         match node:

@@ -143,6 +143,7 @@ def test_the_table_assumes_no_rule():
     "content",
     [
         b"<<<<<<< HEAD\n",
+        b"format = 2\n[helpers]\na = '''\n<<<<<<< HEAD\n=======\n>>>>>>> other\n'''",
         b"",
         b"\xff\x00\xfe",
         b'format = 1\n[routes]\n"a: read" = [1]',

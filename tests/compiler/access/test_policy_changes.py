@@ -128,6 +128,15 @@ def test_a_rename_does_not_hide_a_wider_policy():
     assert kinds_between(sheets(OWN), renamed) == {"renamed", "wider"}
 
 
+def test_another_string_is_no_rename():
+    assert kinds_between(sheets('s.owner == "root"'), sheets('s.owner == "id"')) == {"wider"}
+
+
+def test_a_cascade_from_a_renamed_slot_is_not_wider():
+    old = teams().replace("references(_key[0] -> orgs)", "references(_key[0] -> orgs, cascade)")
+    assert kinds_between(old, old.replace("orgs", "groups")) == {"renamed"}
+
+
 def test_switching_to_another_field_is_no_rename():
     assert kinds_between(sheets(OWN), sheets("s.editor == caller.user")) == {"wider"}
 

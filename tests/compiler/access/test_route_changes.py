@@ -29,8 +29,8 @@ cell A {
 
 
 def docs(code, marks="user, bypass_policies"):
-    """Return a program whose route has some code. What follows ` ;; ` is further handlers."""
-    code, _, more = code.partition(" ;; ")
+    """Return a program whose route has some code. What follows `;;` is further handlers."""
+    code, _, more = code.replace("OWNER\n", OWNER).partition(";; ")
     return DOCS.replace("MARKS", marks).replace("CODE", code).replace("MORE", more)
 
 
@@ -42,43 +42,142 @@ def versions(code, marks="user, bypass_policies"):
 
 OWNER = 'require doc(id).owner == req.user else 403 "Not yours."\n'
 UNDER_A_BYPASS = {
-    "a key": OWNER + "doc(«id»«other»).text",
-    "a dropped condition": f"«{OWNER}»«» doc(id).text",
-    "a condition that becomes optional": f'«»«if word != "" {{» {OWNER} «»«}}\n» doc(id).text',
-    "an early return": f"«»«if other > 0 {{ return doc(id).text }}\n» {OWNER} doc(id).text",
-    "a caught failure": "«check(req, id)»«try { check(req, id) }»\n doc(id).text"
-    f" ;; on check(req: Request, id: Int) {{ {OWNER} }}",
-    "an argument of an unmodelled builtin": 'require regex_test(«doc(id).text»«word», "^a") else 403 "No."\n doc(id).text',
+    "a key": """
+        OWNER
+        doc(«id»«other»).text
+        """,
+    "a dropped condition": """
+        «OWNER
+        »«» doc(id).text
+        """,
+    "a condition that becomes optional": """
+        «»«if word != "" {» OWNER
+        «»«}
+        » doc(id).text
+        """,
+    "an early return": """
+        «»«if other > 0 { return doc(id).text }
+        » OWNER
+        doc(id).text
+        """,
+    "a caught failure": """
+        «check(req, id)»«try { check(req, id) }»
+        doc(id).text
+        ;; on check(req: Request, id: Int) { OWNER
+        }
+        """,
+    "an argument of an unmodelled builtin": """
+        require regex_test(«doc(id).text»«word», "^a") else 403 "No."
+        doc(id).text
+        """,
     "a returned field": "{ text: doc(id).text«»«, more: doc(id).remarks» }",
     "a hidden field": 'without(doc(id), «"remarks"»«"text"»)',
-    "the test of a field": 'let d = doc(id)\n if «d.open»«!d.open» { d.text } else { "" }',
+    "the test of a field": """
+        let d = doc(id)
+        if «d.open»«!d.open» { d.text } else { "" }
+        """,
     "a filter": "docs.values |> filter(d => d.open «&&»«||» d.owner == word) |> map(d => d.text)",
     "a written value": "docs.set(id, { ...doc(id), owner: «doc(other).owner»«req.user» })",
-    "a write before its test": '«»«admins.set(req.user, true)\n»require admins.has(req.user) else 403 "No."\n«admins.set(req.user, true)\n»«»doc(id)',
+    "a write before its test": """
+        «»«admins.set(req.user, true)
+        »require admins.has(req.user) else 403 "No."
+        «admins.set(req.user, true)
+        »«»doc(id)
+        """,
     "an error message": 'require doc(id).open else 403 "Closed«»«: {doc(id).text}»"',
-    "an error before its test": f'«{OWNER}»«»require doc(id).open else 403 "{{doc(id).text}}"\n«»«{OWNER}»',
-    "a variable in a loop": "let at = id\n for n in range(0, 3) { docs.delete(at)\n at = at + «1»«2» }",
-    "a break": "for d in docs.keys { «if d > id { break }\n»«» docs.delete(d) }",
-    "nested loops": "let all = docs.keys\n for a in all { for b in all { docs.set(a, doc(«a»«b»)) } }",
-    "a while loop": "let at = id\n while «doc(at).open»«true» { at = doc(at).parent ?? 0 }\n doc(at).text",
-    "a batch before its test": f"«{OWNER}»«»each 10 key in docs.keys {{ docs.delete(key) }}\n«»«{OWNER}»",
-    "a job": "later erase(«id»«other») ;; on erase(id: Int) { docs.delete(id) }",
-    "a callback": "later call(id) ;; on call(id: Int) -> Int [outside] { id + 1 }\n on call_done(id: Int, n: Int) { docs.delete(«id»«n») }",
-    "a receiver": "emit gone(id) [caller] ;; }\n cell B { on gone(id: Int) { docs.delete(id«»« + 1») }",
+    "an error before its test": """
+        «OWNER
+        »«»require doc(id).open else 403 "{doc(id).text}"
+        «»«OWNER
+        »
+        """,
+    "a variable in a loop": """
+        let at = id
+        for n in range(0, 3) { docs.delete(at)
+        at = at + «1»«2» }
+        """,
+    "a break": """
+        for d in docs.keys { «if d > id { break }
+        »«» docs.delete(d) }
+        """,
+    "nested loops": """
+        let all = docs.keys
+        for a in all { for b in all { docs.set(a, doc(«a»«b»)) } }
+        """,
+    "a while loop": """
+        let at = id
+        while «doc(at).open»«true» { at = doc(at).parent ?? 0 }
+        doc(at).text
+        """,
+    "a batch before its test": """
+        «OWNER
+        »«»each 10 key in docs.keys { docs.delete(key) }
+        «»«OWNER
+        »
+        """,
+    "a job": """
+        later erase(«id»«other»)
+        ;; on erase(id: Int) { docs.delete(id) }
+        """,
+    "a callback": """
+        later call(id)
+        ;; on call(id: Int) -> Int [outside] { id + 1 }
+        on call_done(id: Int, n: Int) { docs.delete(«id»«n») }
+        """,
+    "a receiver": """
+        emit gone(id) [caller]
+        ;; }
+        cell B { on gone(id: Int) { docs.delete(id«»« + 1») }
+        """,
     "an event's audience": 'publish("shown", doc(id)) [«row docs[id]»«public»]',
-    "recursion": "up(id) ;; on up(id: Int) -> String { let d = doc(id)\n if d.parent == () { d.text } else { up(«d.parent»«id + 1») } }",
-    "a stored lambda": "let tests = [d => «d.open»«true»]\n filter(docs.values, tests[0])",
+    "recursion": """
+        up(id)
+        ;; on up(id: Int) -> String { let d = doc(id)
+        if d.parent == () { d.text } else { up(«d.parent»«id + 1») } }
+        """,
+    "a stored lambda": """
+        let tests = [d => «d.open»«true»]
+        filter(docs.values, tests[0])
+        """,
     "a pattern": 'match doc(id) { { open: «true»«false», text } -> text, _ -> "" }',
     "an identity": "sign_in(«req.user»«word»)",
-    "two draws": "let a = to_string(uuid())\n let b = to_string(uuid())\n docs.set(id, { ...doc(id), remarks: a })\n «b»«a»",
+    "a compared sentence": 'if doc(id).text == "«signed off»«in review»" { doc(id).remarks }',
+    "a sentence as an argument": 'replace(doc(id).text, "«top secret»«no secret»", "")',
+    "the source of a transition": """
+        transition(id, "live")
+        ;; state review [rows(docs)] { initial: draft
+        draft -> approved -> live
+        «»«draft -> live» }
+        """,
+    "two draws": """
+        let a = to_string(uuid())
+        let b = to_string(uuid())
+        docs.set(id, { ...doc(id), remarks: a })
+        «b»«a»
+        """,
 }
 HARMLESS_UNDER_A_BYPASS = {
-    "a variable": OWNER + "«doc(id).text»«let found = doc(id)\n found.text»",
-    "a helper": f"«{OWNER}»«check(req, id)\n» doc(id).text ;; «»«on check(req: Request, id: Int) {{ {OWNER} }}»",
+    "a variable": """
+        OWNER
+        «doc(id).text»«let found = doc(id)
+        found.text»
+        """,
+    "a helper": """
+        «OWNER
+        »«check(req, id)
+        » doc(id).text
+        ;; «»«on check(req: Request, id: Int) { OWNER
+        }»
+        """,
     "an order": 'require «doc(id).open && id > other»«other < id && doc(id).open» else 403 "No."',
-    "a split condition": 'require id > 0 «&&»«else 403 "No."\n require» doc(id).open else 403 "No."',
-    "an `if` that fails": '«require doc(id).open else 403 "No."»«if !doc(id).open { fail(403, "No.") }»',
-    "a wording": 'require doc(id).open else «403 "Closed by {doc(id).owner}"»«404 "Shut by {doc(id).owner}"»',
+    "a split condition": """
+        require id > 0 «&&»«else 403 "No."
+        require» doc(id).open else 403 "No."
+        """,
+    "an `if` that fails": """
+        «require doc(id).open else 403 "No."»«if !doc(id).open { fail(403, "No.") }»
+        """,
+    "a wording": 'require doc(id).open else 403 "«Closed»«Shut» by {doc(id).owner}"',
     "an unprotected field": "{ text: doc(id).text«»«, id» }",
 }
 
@@ -111,6 +210,33 @@ def test_the_result_type_decides_which_fields_are_returned():
     assert kinds_between(old, new) == {"changed"}
 
 
+def test_the_result_type_of_an_unknown_structure_is_recorded():
+    old = docs('group_by(docs.values, "owner")')
+    old = old.replace(") [POST", ") -> Map<String, List<Brief>> [POST")
+    new = old.replace("Brief { text", "Brief { remarks: String, text")
+    assert kinds_between(old, new) == {"changed"}
+
+
+def test_a_further_field_in_a_nested_argument_is_a_change():
+    code = """docs.set(id, { ...doc(id), ...form.part }) ;; }
+        cell type Form { part: Part }
+        cell type Part { text: String«»«, owner: String»"""
+    old, new = (x.replace("word: String", "form: Form") for x in versions(code))
+    assert kinds_between(old, new) == {"changed"}
+
+
+def test_a_constraint_on_an_argument_is_a_requirement():
+    old = docs("doc(id).text")
+    new = old.replace("Request, id: Int,", "Request, id: Int [ge(1)],")
+    assert (kinds_between(old, new), kinds_between(new, old)) == ({"narrower"}, {"changed"})
+
+
+def test_a_header_argument_identifies_the_caller():
+    old, new = versions('«require word == "k" else 403 "No."\n»«» board.values', "public")
+    old, new = (x.replace("word: String", 'word: String [header("X-Key")]') for x in (old, new))
+    assert kinds_between(old, new) == {"changed"}
+
+
 def test_calls_beyond_the_limit_are_fingerprinted_from_their_source(monkeypatch):
     monkeypatch.setattr(evaluator, "NODES_PER_ROUTE", 1)
     old, new = versions("shown(id) ;; on shown(id: Int) { doc(id).«text»«remarks» }")
@@ -135,9 +261,21 @@ GUARDS = [
     (f"«if !{IS_ADMIN} {{ return response(403, 0) }}\n»«» docs.values", "user"),
     (f"«if {IS_ADMIN} {{»«» docs.delete(id) «}}»«»", "user"),
     (
-        'ok(req.user)\n docs.values ;; on ok(u: String) { require «admins.has(u)»«u != ""» else 403 "No." }',
+        """ok(req.user)\n docs.values
+        ;; on ok(u: String) { require «admins.has(u)»«u != ""» else 403 "No." }""",
         "user",
     ),
+    (f"let all = docs.values\n«if !{IS_ADMIN} {{ return [] }}\n»«» all", "user"),
+    (f"if {IS_ADMIN} {{ docs.values }} else {{ «[]»«docs.values» }}", "user"),
+    (f'let d = doc(id)\n«if !{IS_ADMIN} {{ return without(d, "remarks") }}\n»«» d', "user"),
+    (f"{{ one: doc(id), all: «if {IS_ADMIN} {{»«» docs.values «}} else {{ [] }}»«» }}", "user"),
+    (f"«if {IS_ADMIN} {{»«» len(docs.values) «}}»«»", "user"),
+    (f"all(req) ;; on all(req: Request) {{ «if {IS_ADMIN} {{»«» docs.values «}}»«» }}", "user"),
+    ("docs.values« |> filter(d => d.remarks == req.user)»«»", "user"),
+    (f"if {IS_ADMIN} {{ docs.delete(id)\n«»«}}\n» docs.delete(other) «}}»«»", "user"),
+    (f'«if {IS_ADMIN} {{»«» sse("audit") «}}»«»', "user"),
+    ('«require req.headers["x-key"] == "k" else 403 "No."\n»«» board.values', "public"),
+    ('«require docs.has(id) else 404 "No."\n»«» board[id]', "user"),
     ("docs.values", "«role(staff)»«user»"),
     ("docs.values", "role(staff«»«, guest»)"),
     ("board.values", "«user»«public»"),
@@ -155,6 +293,7 @@ def test_a_guard_cannot_be_dropped_or_weakened(code, marks):
         ('«require id > 0 else 400 "No."\n»«» docs.values', "user"),
         ("docs.values", "«user»«public»"),
         ("«doc(id).text»«doc(other)»", "user"),
+        (f"«»«all(req) }}\n on all(req: Request) {{» if {IS_ADMIN} {{ docs.values }}", "user"),
         ("«»«docs.set(id, { ...doc(id), text: word, open: true })»", "user"),
         ("«»«notices.set(1, { user: doc(id).owner, text: doc(id).text })»", "user"),
         ('«»«publish("shown", doc(id)) [row docs[id]]»', "user"),
@@ -162,7 +301,7 @@ def test_a_guard_cannot_be_dropped_or_weakened(code, marks):
     ],
 )
 def test_code_within_the_policies_needs_no_review(code, marks):
-    assert changes_between(*versions(code, marks)) == []
+    assert not any(change.fails for change in changes_between(*versions(code, marks)))
 
 
 @pytest.mark.parametrize(
@@ -171,6 +310,8 @@ def test_code_within_the_policies_needs_no_review(code, marks):
         "«»«board.set(id, doc(id).text)»",
         'board.set(id, "{doc(id).text}«»« {doc(id).remarks}»")',
         "«if doc(id).open {»«» board.set(id, doc(id).text) «}»«»",
+        "board.set(id, «slice(doc(id).text, 0, 4)»«doc(id).text»)",
+        'board.set(id, docs.values« |> filter(d => d.open)»«» |> map(d => d.text) |> join(""))',
         '«require doc(id).open else 409 "No."\n»«» board.set(id, doc(id).text)',
         "notices.set(1, { user: «doc(id).owner»«word», text: doc(id).text })",
         "notices.set(1, { user: «doc(other).owner»«word», text: doc(id).text })",
@@ -196,6 +337,17 @@ def test_a_route_with_another_name_keeps_its_guards():
     old, new = versions(f'«require {IS_ADMIN} else 403 "No."\n»«» docs.values', "user")
     assert kinds_between(old, old.replace("on r(", "on listed(")) == {"equal"}
     assert kinds_between(old, new.replace("on r(", "on listed(")) == {"equal", "changed"}
+
+
+def test_a_path_identifies_a_route_whatever_its_parameters_are_called():
+    old, new = versions("docs.values", "«role(staff)»«user»")
+    old = old.replace('"/r"', '"/r/{word}"')
+    new = new.replace('"/r"', '"/r/{name}"').replace("word:", "name:").replace("on r(", "on s(")
+    assert kinds_between(old, new) == {"equal", "changed"}
+
+
+def test_another_role_is_no_rename():
+    assert kinds_between(*versions("docs.values", "role(«staff»«other»)")) == {"changed"}
 
 
 def test_the_lines_are_in_the_words_of_the_program():
