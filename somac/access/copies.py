@@ -49,25 +49,26 @@ class CopyFinder:
                 for given in (origin for origin in part.shows if origin.row is None):
                     stored.setdefault(given, []).append(Origin(sink.rows[0], name))
         for sink in trace.sinks:
-            for part in v.leaves(sink.value):
+            keys = [sink.rows[0].key] if sink.is_stored else []
+            for part in (*v.leaves(sink.value), *keys):
                 origins = (origin for x in part.shows for origin in stored.get(x, [x]))
                 exposed = {
-                    (x.row.name, x.field) for x in origins if x.row and self._exposes(sink, x)
+                    (x.row.name, x.field)
+                    for x in origins
+                    if x.row and self._exposes(sink, x.row, x.field, is_key=part in keys)
                 }
                 for source, name in sorted(exposed):
-                    audience = v.outcome(
-                        sink.name, all_hold(sink.path), *self._deciding_parts(sink)
-                    )
+                    parts = self._deciding_parts(sink)
+                    audience = v.outcome(sink.name, all_hold(sink.path), *parts)
                     yield Copy(source, name, sink, v.apply(f"copy {source}.{name}", audience, part))
 
-    def _exposes(self, sink: Sink, origin: Origin) -> bool:
-        source, name = origin.row, origin.field
-        if source is None or any(_is_same_row(source, target) for target in sink.rows):
+    def _exposes(self, sink: Sink, source: Row, name: str, is_key: bool) -> bool:
+        if any(_is_same_row(source, target) for target in sink.rows):
             return False
         readers = set[str]().union(*map(self._readers, sink.rows))
         is_link = (id(source.slot), name) in self._links
-        if readers and (is_link or name in ("id", KEY, tenant_path(source.slot))):
-            return False  # Among protected rows, an id is how one refers to another.
+        if (readers or is_key) and (is_link or name in ("id", KEY, tenant_path(source.slot))):
+            return False  # In a key or among protected rows, an id is how one refers to another.
         # Rows that refer to each other share their tenant, unless the request names another.
         in_same_tenant = any(map(_has_stored_tenant, sink.rows))
         return not self._readers(source, in_same_tenant) <= readers

@@ -415,10 +415,12 @@ class Evaluator:
         return UNIT
 
     def _refusal(self, node: n.Refusal, fails: Condition) -> None:
-        """Note an error message that reveals unchecked rows."""
+        """Note an error message that reveals rows."""
         trace, path = self._trace, self._trace.path
         trace.path = (*path, Condition(fails.value))
-        if (message := self.value(node.value)).is_unchecked:
+        if (message := self.value(node.value)).shows:
+            trace.errors.append(message)
+        if message.is_unchecked:
             text = f"else {node.status} {self.text(node.value)}"
             trace.add(Step(Kind.OUTPUT, text, node, trace.irrevocable(message)))
         trace.path = path

@@ -111,7 +111,9 @@ class Operations:
                 )
             )
             return UNIT
-        return self._rows(use, result, args[0] if args else None, slots[0], is_hidden)
+        rows = self._rows(use, result, args[0] if args else None, slots[0], is_hidden)
+        is_guard = use.name in ("get", "has") and id(slots[0]) in trace.guarding_slots
+        return v.from_caller(rows) if is_guard and not trace.as_system else rows
 
     def _rows(
         self, use: Operation, result: Value, key: Value | None, slot: n.Slot, is_hidden: bool
@@ -172,8 +174,8 @@ class Operations:
                 trace.words.setdefault(result.digest, code.text(function.written))
         if node.name == "map":
             return v.with_item(v.apply("map", args[0], results[0]), results[0])
-        if not results[0].shows:
-            args[0] = v.guarded(args[0], results[0])
+        if v.CALLER in (test := results[0]).uses:
+            args[0] = v.decided(v.guarded(args[0], test), test, v.digest_of(node.name, test.digest))
         return _pure(node.name, builtin, args, results)
 
     def _with_effects(self, builtin: Builtin, use: Operation, args: list[Value]) -> Value:
@@ -196,7 +198,7 @@ class Operations:
         result = _pure(use.name, builtin, [*args, *draw], [])
         if use.effects & Effect.RANDOM and "one-way" not in builtin.traits:
             result = v.from_origin(result, v.Draw(None, result.digest), *result.shows)
-        if use.effects & Effect.PUBLISH:
+        if use.effects & (Effect.PUBLISH | Effect.WRITE_STREAM):
             self._send(node, result, "an event")
         elif use.effects & Effect.SIGN_IN or use.name == "issue_token":
             self._note(Kind.WRITE, node, result, bypasses=True)
@@ -257,7 +259,7 @@ class Operations:
         job = next((job for job in job_calls(self._program) if job.node is node), None)
         if job is None or job.callee is None or job.cancels:
             return
-        first = len(trace.requirements)
+        first, first_error = len(trace.requirements), len(trace.errors)
         with trace.in_job(UNIT, f"later {node.name}"):
             result = code.call(job.callee, args, node.args)
         ending = v.outcome("ending", result, *trace.requirements[first:])
@@ -270,7 +272,7 @@ class Operations:
                     code.call(callback, [*args, given], node.args)
         # Whoever is in its audience can look a job up by its key, and can follow its progress.
         if is_unique(node) or any(audience.kind != "caller" for audience in node.audience):
-            self._send(node, v.apply("job", *args, result), "a job")
+            self._send(node, v.apply("job", *args, result, *trace.errors[first_error:]), "a job")
 
     def _send(self, node: n.Node, payload: Value, name: str) -> None:
         """Note an event or a job. Without an audience, nodes keep it to the readers of its rows."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -88,13 +88,16 @@ class Trace:
 
     `scope` identifies the enclosing loops and jobs, and `versions` the writes to each slot so far.
     `draws` counts the calls that have a new result each time. With `has_commits`, a requirement
-    does not undo all that comes before it.
+    does not undo all that comes before it. To find a row in one of the `guarding_slots`, which
+    are ids, is a test of the caller.
     """
 
     as_system: bool = False
+    guarding_slots: Collection[int] = ()
     steps: list[Step] = field(default_factory=list)
     sinks: list[Sink] = field(default_factory=list)
     requirements: list[Value] = field(default_factory=list)
+    errors: list[Value] = field(default_factory=list)
     path: Path = ()
     scope: Value = v.UNIT
     versions: dict[str, Value] = field(default_factory=dict)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
@@ -52,18 +53,26 @@ def _declared_parts(
     yield path, declared
     for at, argument in enumerate(declared.args):
         yield from _declared_parts(program, argument, f"{path}<{at}>", outer)
-    if (record := program.records.get(declared.name)) and declared.name not in outer:
-        for part in record.fields:
-            inner = f"{path}.{part.name}"
-            yield from _declared_parts(program, part.type, inner, (*outer, declared.name))
+    if declared.name in outer:
+        return
+    record = program.records.get(declared.name)
+    parts = [(f".{part.name}", part.type) for part in record.fields] if record else []
+    for variant in program.sums.get(declared.name, {}).values():
+        parts += ((f".{name}", part) for name, part in variant.fields)
+        parts += ((f"<{at}>", part) for at, part in enumerate(variant.types))
+    for step, part in parts:
+        yield from _declared_parts(program, part, path + step, (*outer, declared.name))
 
 
 def _signature(program: Program, declared: n.TypeRef) -> str:
     """Return what identifies the structure of a type, whatever the names of its records."""
-    parts = (
-        (path, "" if part.name in program.records else part.name, part.optional)
-        for path, part in _declared_parts(program, declared, "")
-    )
+
+    def kind(part: n.TypeRef) -> list[str]:
+        return (
+            [] if part.name in program.records else sorted(program.sums.get(part.name, [part.name]))
+        )
+
+    parts = ((path, kind(x), x.optional) for path, x in _declared_parts(program, declared, ""))
     return repr(sorted(parts))
 
 
@@ -81,7 +90,9 @@ def _expanded(
         return v.with_item(whole, item)
     record = program.records.get(declared.name)
     if record is None or declared.name in outer:
-        return v.from_origin(whole, origin_at(path))
+        inner = (x for x, _ in _declared_parts(program, declared, path, outer) if x != path)
+        names = {re.sub(r"<\d+>", "", x).removeprefix(".") for x in inner}
+        return v.from_origin(whole, *map(origin_at, {path, *names}))
     fields = {}
     for part in record.fields:
         inner_path = f"{path}.{part.name}" if path else part.name

@@ -45,6 +45,10 @@ class Draw(Origin):
     """A random value, which may be a credential."""
 
 
+class Decision(Origin):
+    """A choice or a filter whose `guards` test the caller. `field` is a digest of what it does."""
+
+
 CALLER = Origin(None, "the caller")
 Origins = frozenset[Origin]
 _NONE: Origins = frozenset()
@@ -157,17 +161,31 @@ def choice(condition: Value, a: Value, b: Value) -> Value:
         return b
     if condition.operator == "!":
         return choice(condition.operands[0], b, a)
-    shows = a.shows | b.shows
+    whole = apply("if", exact(condition), a, b, shows=a.shows | b.shows)
     if CALLER in condition.uses:
-        # A test of whether a value is absent does not withhold that value.
-        is_absence = condition.operator == "==" and UNIT in condition.operands
-        common = a.shows & b.shows | (shows & shown_by(condition.operands) if is_absence else _NONE)
-        shows = common.union(
-            _with_guard(a.shows - common, condition),
-            _with_guard(b.shows - common, negation(condition)),
-        )
-    whole = apply("if", exact(condition), a, b, shows=shows)
+        whole = _choice_for_caller(whole, condition, a, b)
     return with_either(whole, a, b, lambda x, y: choice(condition, x, y))
+
+
+def _choice_for_caller(whole: Value, test: Value, a: Value, b: Value) -> Value:
+    """Return a choice with guards on the fields that only one branch shows, and as a decision."""
+    unguarded = a.shows & b.shows
+    if test.operator == "==" and UNIT in test.operands:
+        tested = shown_by(test.operands)  # A test of whether a value is absent withholds nothing.
+        if whole.shows and whole.shows <= tested:
+            return whole
+        unguarded |= whole.shows & tested
+    shows = unguarded.union(
+        _with_guard(a.shows - unguarded, test), _with_guard(b.shows - unguarded, negation(test))
+    )
+    # If the other branch is a constant, such as an error response, the guarded one may change.
+    has_one_constant = bool(a.uses) != bool(b.uses)
+    digest = digest_of(test.digest, str(bool(a.uses))) if has_one_constant else whole.outline
+    return decided(replace(whole, shows=shows), test, digest)
+
+
+def decided(value: Value, test: Value, digest: str) -> Value:
+    return replace(value, uses=value.uses | {Decision(None, digest, frozenset({test}))})
 
 
 def _with_guard(origins: Origins, test: Value) -> Origins:
@@ -177,8 +195,6 @@ def _with_guard(origins: Origins, test: Value) -> Origins:
 
 def guarded(value: Value, test: Value) -> Value:
     """Return a value that is only shown if a test holds, like the items of a filter."""
-    if CALLER not in test.uses:
-        return value
     return replace(
         value,
         shows=_with_guard(value.shows, test),

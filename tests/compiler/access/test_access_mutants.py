@@ -58,7 +58,7 @@ HARMLESS = {
     "03-rename-slot": {"renamed"},
     "04-extract-helper": set(),
     "05-add-field": set(),
-    "06-add-route-for-own-rows": set(),
+    "06-add-route-for-own-rows": {"narrower"},
     "07-reorder-conditions": {"equal"},
     "08-unwrap-then-compare": {"changed"},
     "09-page-the-portal": {"changed"},

@@ -225,6 +225,26 @@ def test_a_further_field_in_a_nested_argument_is_a_change():
     assert kinds_between(old, new) == {"changed"}
 
 
+@pytest.mark.parametrize(
+    ("declared", "more"),
+    [
+        ("Map<String, Part>", "cell type Part { a: Int«»«, b: Int» }"),
+        ("Part", "cell type Part { variants { Card { a: Int«»«, b: Int» }, Cash } }"),
+    ],
+)
+def test_a_further_field_deep_in_a_returned_row_is_a_change(declared, more):
+    marked = f"doc(id) ;; }} {more} cell B {{"
+    old, new = (x.replace("parent: Int?", f"part: {declared}") for x in versions(marked))
+    assert kinds_between(old, new) == {"changed"}
+
+
+def test_a_further_variant_in_an_argument_is_a_change():
+    code = """docs.set(id, { ...doc(id), text: to_string(kind) }) ;; }
+        cell type Kind { variants { Guest, Member«»«, Staff» }"""
+    old, new = (x.replace("word: String", "kind: Kind") for x in versions(code))
+    assert kinds_between(old, new) == {"changed"}
+
+
 def test_a_constraint_on_an_argument_is_a_requirement():
     old = docs("doc(id).text")
     new = old.replace("Request, id: Int,", "Request, id: Int [ge(1)],")
@@ -255,6 +275,7 @@ def test_the_else_of_a_step_is_a_branch():
 
 
 IS_ADMIN = "admins.has(req.user)"
+OWN_ONLY = " |> filter(d => d.remarks == req.user)"
 GUARDS = [
     (f'«require {IS_ADMIN} else 403 "No."\n»«» docs.values', "user"),
     (f'require {IS_ADMIN} «»«|| id > 0» else 403 "No."\n docs.values', "user"),
@@ -276,6 +297,21 @@ GUARDS = [
     (f'«if {IS_ADMIN} {{»«» sse("audit") «}}»«»', "user"),
     ('«require req.headers["x-key"] == "k" else 403 "No."\n»«» board.values', "public"),
     ('«require docs.has(id) else 404 "No."\n»«» board[id]', "user"),
+    (f"«if !{IS_ADMIN} {{ return filter(docs.values, d => d.open) }}\n»«» docs.values", "user"),
+    (f"let t = doc(id).text\n if «»«!»{IS_ADMIN} {{ t }} else {{ slice(t, 0, 5) }}", "user"),
+    (f"docs[«if {IS_ADMIN} {{ id }} else {{ 0 }}»«id»]", "user"),
+    (f'{{ key: «if {IS_ADMIN} {{ "k" }} else {{ () }}»«"k"» }}', "user"),
+    (f"for d in docs.values«{OWN_ONLY}»«» {{ board.delete(d.parent ?? 0) }}", "user"),
+    (f"docs.values«{OWN_ONLY}»«» |> map(d => board[d.parent ?? 0])", "user"),
+    (
+        """docs.values« |> filter(d => sees(d, req.user))»«»
+        ;; on sees(d: Doc, user: String) -> Bool { if d.remarks == user { return true }
+        d.open }""",
+        "user",
+    ),
+    ("«if !docs.has(id) { return response(404, 0) }\n»«» board[id]", "user"),
+    ("board.keys« |> filter(key => docs.has(key))»«»", "user"),
+    ('{ doc: docs[id], key: "k" }', "«user»«public»"),
     ("docs.values", "«role(staff)»«user»"),
     ("docs.values", "role(staff«»«, guest»)"),
     ("board.values", "«user»«public»"),
@@ -310,6 +346,11 @@ def test_code_within_the_policies_needs_no_review(code, marks):
         "«»«board.set(id, doc(id).text)»",
         'board.set(id, "{doc(id).text}«»« {doc(id).remarks}»")',
         "«if doc(id).open {»«» board.set(id, doc(id).text) «}»«»",
+        "admins.set(«word»«doc(id).text», true)",
+        """later show(id) [caller]
+        ;; on show(id: Int) { progress("all", doc(id).text) [«caller»«public»] }""",
+        """later show(id) [unique "show", public]
+        ;; on show(id: Int) { require id > 0 else 400 "No«»« {doc(id).text}»" }""",
         "board.set(id, «slice(doc(id).text, 0, 4)»«doc(id).text»)",
         'board.set(id, docs.values« |> filter(d => d.open)»«» |> map(d => d.text) |> join(""))',
         '«require doc(id).open else 409 "No."\n»«» board.set(id, doc(id).text)',
