@@ -136,7 +136,8 @@ class RouteRecorder:
         """Record all requirements, and all that is done as the system or with unchecked rows."""
         trace = self._trace
         self._require(trace.requirements)
-        for param in self._body.handler.params if self._body.handler else ():
+        assert self._body.handler is not None
+        for param in self._body.handler.params:
             self._require(constraints_of(self._program, param))
         others = []
         for step in trace.steps:

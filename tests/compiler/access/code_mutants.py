@@ -92,7 +92,9 @@ def _added_fields(program, body):
     for let in (x for x in earlier if isinstance(x, n.Let) and x.name.isidentifier()):
         is_read = any(x.slot for x in effects_of(program).within(body, walk(let.value)))
         record = program.records.get(infer(program).of(let.value).name)
-        for field in record.fields if record and is_read else ():
+        if not (record and is_read):
+            continue
+        for field in record.fields:
             result = f"{{ result: {last.value.span.text}, extra: {let.name}?.{field.name} }}"
             yield "add a returned field", head, f"{start}return {result}"
 
@@ -159,7 +161,8 @@ class _Mutator:
         is_handler = resolve(self.program).callee(self.body, node)
         use = effects_of(self.program).at(self.body, node)
         args = node.args if is_handler else use.args[:1] if use and use.slot else ()
-        for arg in (x for y in args for x in (y.items if isinstance(y, n.ListLit) else [y])):
+        keys = [arg.items if isinstance(arg, n.ListLit) else [arg] for arg in args]
+        for arg in (part for key in keys for part in key):
             if other := next(self.alike(arg), None):
                 yield "swap a key or an argument", arg.span, other
 
@@ -172,6 +175,7 @@ class _Mutator:
             is_alike = (found.kind, found.name) == (wanted.kind, wanted.name)
             if is_path and is_earlier and is_alike and text != arg.span.text:
                 yield text
-        for param in self.body.handler.params if self.body.handler else ():
+        params = self.body.handler.params if self.body.handler else ()
+        for param in params:
             if param.type.name == wanted.kind and param.name != arg.span.text:
                 yield param.name
