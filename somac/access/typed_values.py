@@ -90,8 +90,8 @@ def _expanded(
         return v.with_item(whole, item)
     record = program.records.get(declared.name)
     if record is None or declared.name in outer:
-        inner = (x for x, _ in _declared_parts(program, declared, path, outer) if x != path)
-        names = {re.sub(r"<\d+>", "", x).removeprefix(".") for x in inner}
+        paths = (x for x, _ in _declared_parts(program, declared, path, outer) if x != path)
+        names = {re.sub(r"<\d+>", "", x).removeprefix(".") for x in paths}
         return v.from_origin(whole, *map(origin_at, {path, *names}))
     fields = {}
     for part in record.fields:
