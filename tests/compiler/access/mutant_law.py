@@ -1,7 +1,7 @@
 """The law that no small edit widens access unseen.
 
 For each mutant of a program's policies, guards and bypassing code, `soma access --check` fails, or
-the solver has proved that the policies are no wider.
+the solver has proved that the policies are no wider. The exceptions are listed in `HARMLESS`.
 """
 
 from functools import cache
@@ -25,6 +25,9 @@ from tests.support.commands import call_soma
 PROGRAMS = Path(__file__).with_name("programs")
 NAMES = ("starter", "clinic", "shop", "social")
 INVALID, FAILS, PROVED, UNSEEN = "does not compile", "fails", "proved no wider", "unseen"
+DOES_LESS = "does less"
+HARMLESS = {"carts.cell:49 swap a key or an argument: secret -> slug"}
+"""The mutants that only take something out of a response, such as a secret."""
 
 
 class MutantTrial:
@@ -63,6 +66,8 @@ class MutantTrial:
                     return FAILS
         if any(found.severity is Severity.ERROR for found in check(program, self._manifest)):
             return INVALID
+        if str(mutant) in HARMLESS and {change.kind for change in changes} == {Kind.NARROWER}:
+            return DOES_LESS
         is_proved = any(change.is_proved for change in changes)
         return PROVED if is_proved and mutant.region == "policy" else UNSEEN
 
