@@ -90,8 +90,8 @@ def decisions(trace: Trace, result: Value, lines: RouteLines) -> Iterator[Value]
     for step in trace.steps:
         if step.kind in (Kind.WRITE, Kind.OUTPUT) and not step.as_system:
             values += (step.value, all_hold(step.path))
-    found = {x for value in values for x in value.uses if isinstance(x, Decision)}
-    for text in sorted({trace.text_of(test) for decision in found for test in decision.guards}):
+    made = {x for value in values for x in value.uses if isinstance(x, Decision)}
+    for text in sorted({trace.text_of(test) for decision in made for test in decision.guards}):
         if not lines.has_test(text):
             lines.add((), shortened(f"depends on {text}"))
-    return (v.apply(decision.field) for decision in found)
+    return (v.apply(decision.field) for decision in made)
