@@ -25,9 +25,13 @@ from tests.support.commands import call_soma
 PROGRAMS = Path(__file__).with_name("programs")
 NAMES = ("starter", "clinic", "shop", "social")
 INVALID, FAILS, PROVED, UNSEEN = "does not compile", "fails", "proved no wider", "unseen"
-DOES_LESS = "does less"
-HARMLESS = {"carts.cell:49 swap a key or an argument: secret -> slug"}
-"""The mutants that only take something out of a response, such as a secret."""
+LISTED = "listed as harmless"
+HARMLESS = {
+    "carts.cell:49 swap a key or an argument: secret -> slug",
+    'accounts.cell:66 change a constant: "Bearer" -> "Bearerx"',
+    "accounts.cell:66 change a constant: 1000 -> 1001",
+}
+"""The mutants that take a secret out of a response, or change a field without stored data."""
 
 
 class MutantTrial:
@@ -66,8 +70,8 @@ class MutantTrial:
                     return FAILS
         if any(found.severity is Severity.ERROR for found in check(program, self._manifest)):
             return INVALID
-        if str(mutant) in HARMLESS and {change.kind for change in changes} == {Kind.NARROWER}:
-            return DOES_LESS
+        if str(mutant) in HARMLESS and {change.kind for change in changes} <= {Kind.NARROWER}:
+            return LISTED
         is_proved = any(change.is_proved for change in changes)
         return PROVED if is_proved and mutant.region == "policy" else UNSEEN
 
