@@ -2,7 +2,7 @@
 
 import pytest
 import trio
-from trio.testing import MockClock
+from trio.testing import MockClock, wait_all_tasks_blocked
 
 from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -157,7 +157,7 @@ def test_requests_wait_only_for_a_short_start():
             async with trio.open_nursery() as nursery:
                 with app.startup.busy("starting", limits.START_LONGEST_HOLD_SECONDS):
                     nursery.start_soon(site.invoke, "fill", [])
-                    await trio.sleep(2 * limits.START_POLL_SECONDS)
+                    await wait_all_tasks_blocked()
                 site.open()
             assert await site.invoke("show", []) == STORED
             stopped = Site(app, type(app.Shop), SiteOptions(), ServerLog())
