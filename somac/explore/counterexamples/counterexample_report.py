@@ -185,6 +185,8 @@ class FindingFormatter:
         sentence = f"{with_names(violation.reason)} {after}"
         if any(step.stopped for step in steps):
             sentence += ": `each` exposes partial results to concurrent calls"
+        elif any(step.has_failed_partly for step in steps):
+            sentence += ": a failed `each` does not undo its earlier batches"
         elif violation.needs_fault:
             sentence += ": data that is not [persistent] is lost on restart"
         if assumed := violation.assumes:
@@ -235,6 +237,8 @@ class FindingFormatter:
                 remarks.append(f"on {step.node}")
             remarks += (f"replace {uuid} with the value that `uuid` returned" for uuid in uuids)
             remarks += [_STOPPED[step.stopped], *step.remarks]
+            if step.has_failed_partly:
+                remarks.append("which fails, and keeps the earlier batches of its `each`")
             remark = " ".join(filter(None, remarks))
             yield with_names(f"{self._line(step)}  # {remark}" if remark else self._line(step))
 

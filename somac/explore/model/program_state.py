@@ -23,7 +23,7 @@ from collections.abc import (
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from decimal import Decimal
-from functools import cached_property
+from functools import cached_property, partial
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
@@ -114,7 +114,10 @@ class CallTimedOut(SomaError):
 
 
 class ActionResult(NamedTuple):
-    """The result of an action: the next state, or the error that rolled it back."""
+    """The result of an action: the next state, and the error that rolled it back, if any.
+
+    An error changes the state only if an `each` has committed some batches before it.
+    """
 
     state: State
     error: SomaError | None = None
@@ -186,6 +189,10 @@ class ModelWorld:
         """If set, it returns the part of an `each` that runs before other steps can."""
         self.work_log: list[Work] | None = None
         """If set, it gets the timers and jobs that run."""
+        self._committed: list[Change] = []
+        """The writes of the last call up to its latest batch that has committed."""
+        self.has_failed_partly = False
+        """Whether the last action has failed after an `each` had committed some of its writes."""
         self.continuations: list[Steps] = []
         self.paused = engine.scratch_table("#paused")
         """The index in `continuations` of an interrupted `each`, while it can still run."""
@@ -395,12 +402,15 @@ class ModelWorld:
     ) -> ActionResult:
         """Run an action from the current state, with the outcomes that `script` selects."""
         self.stubs.begin(script)
+        self.has_failed_partly = False
         return action.do(inspect)
 
     def event_of(self, action: Action) -> TraceEvent:
         """Return the trace step for the action that was just performed."""
-        draws = self.stubs.draws
-        return replace(action.event, draws=tuple(draws)) if draws else action.event
+        event, draws = action.event, self.stubs.draws
+        if self.has_failed_partly:
+            event = replace(event, has_failed_partly=True)
+        return replace(event, draws=tuple(draws)) if draws else event
 
     def run(
         self,
@@ -414,6 +424,31 @@ class ModelWorld:
         `inspect` is called with the next state while the transaction's writes are still readable.
         The result is added to `memo`, if one is given.
         """
+        self._committed = []
+        result = self._run(partial(self._run_transactions, body, args), inspect, memo)
+        if result.error is None or not self._committed:
+            return result
+        if result.error.kind == FINAL or isinstance(result.error, CallTimedOut):
+            self._committed = []  # A node would go on, so this failure is the search's own.
+            return result
+        self.has_failed_partly = True
+        return self.run_after_failure(lambda: None, inspect)._replace(error=result.error)
+
+    def run_after_failure(self, body: Body, inspect: Inspector | None) -> ActionResult:
+        """Run `body` after the batches that the last call has committed before it failed."""
+        if not self._committed:
+            return self.run(body, (), inspect)
+
+        def after_batches() -> None:
+            self._write(self._committed)
+            body()
+
+        return self._run(after_batches, inspect, None)
+
+    def _run(
+        self, work: Callable[[], None], inspect: Inspector | None, memo: CallMemo | None
+    ) -> ActionResult:
+        """Do `work` in one trial transaction."""
         self.stubs.covered_blocks.clear()
         self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._last_job_key = 0
@@ -429,7 +464,7 @@ class ModelWorld:
         self.watchdog.begun += 1
         self.watchdog.busy = True
         try:
-            self._run_transactions(body, args)
+            work()
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
             self._without_coverage(checked, None)
@@ -448,7 +483,7 @@ class ModelWorld:
             reader.stop_recording()
             return ActionResult(state, None, None if inspect is None else inspect(state))
         except Exception as error:
-            if memo is not None:
+            if memo is not None and not self._committed:
                 self._memoize(memo, reader, [])
             self._note_rejection(error)
             return ActionResult(self.state, as_soma_error(error))
@@ -482,12 +517,15 @@ class ModelWorld:
         """Run a handler, and then the batches of its `each`."""
         committed: Committed = {}
 
-        def finish_transaction(result: Any) -> Any:
+        def finish_transaction(result: Any, is_batch: bool = False) -> Any:
             result = unless_failed(drive(result, "the explored program"))
             for extension in filter(None, (self.app.policies, self.app.workflows)):
                 drive(extension.before_commit(CURRENT.get()), "the explored program")
             if self.change_monitor.conditions:
                 self._without_coverage(self.change_monitor.check, committed)
+            if is_batch or type(result) is Steps:  # A later failure does not undo this one.
+                self._without_coverage(checked, None)
+                self._committed = self._changes(CURRENT.get())
             return result
 
         plan = finish_transaction(body(*args))
@@ -495,18 +533,17 @@ class ModelWorld:
             plan = self.interrupt(plan)
         while type(plan) is Steps:
             for items in plan.parts():
-                finish_transaction(plan.step(items))
+                finish_transaction(plan.step(items), is_batch=True)
             plan = finish_transaction(plan.rest()) if plan.rest else None
 
     def violations_of(self, changes: Sequence[Change]) -> State:
         """Return the facts that record which rules about changes these `changes` violate."""
-
-        def write() -> None:
-            for location, fact in changes:
-                CURRENT.get().write(*location, None if fact is None else self.facts[fact].entry)
-
-        after = self.run(write).state if self.change_monitor.conditions else ()
+        after = self.run(self._write, (changes,)).state if self.change_monitor.conditions else ()
         return frozenset(number for number in after if self.facts[number].table is self.taken)
+
+    def _write(self, changes: Sequence[Change]) -> None:
+        for location, fact in changes:
+            CURRENT.get().write(*location, None if fact is None else self.facts[fact].entry)
 
     def _memoize(self, memo: CallMemo, reader: TrialReader, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""

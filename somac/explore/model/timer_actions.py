@@ -260,7 +260,7 @@ class TimeActions:
             if result.error is None:
                 return result
             # The failed transaction is rolled back, but the timer has still had its turn.
-            return world.run(record_run, (), inspect)._replace(error=result.error)
+            return world.run_after_failure(record_run, inspect)._replace(error=result.error)
 
         rhythm = block.info.calendar or trace_duration(block.info.milliseconds)
         description = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
@@ -285,7 +285,7 @@ class TimeActions:
             result = world.run(run, (), inspect)
             if result.error is None or not self._sampling:
                 return result
-            return world.run(postpone, (), inspect)._replace(error=result.error)
+            return world.run_after_failure(postpone, inspect)._replace(error=result.error)
 
         activity = f"`after {trace_duration(info.milliseconds)} in {info.state}`"
         return Action(TraceEvent(f"{activity} runs for {instance}", activity=activity), do)
@@ -435,10 +435,15 @@ class TimeActions:
                     inspect,
                 )
             outcome = world.run(run, (), inspect)
-            may_give_up = job.policy.tries or isinstance(outcome.error, AccessLost)
-            if outcome.error is None or not may_give_up:
+            if outcome.error is None:
                 return outcome
-            return world.run(failed(outcome.error, effects), (), inspect)._replace(error=None)
+            if job.policy.tries or isinstance(outcome.error, AccessLost):
+                given_up = world.run_after_failure(failed(outcome.error, effects), inspect)
+                return given_up._replace(error=None)
+            if world.has_failed_partly:  # Its first transaction has deleted the job too early.
+                kept = world.run_after_failure(partial(store, job), inspect)
+                return kept._replace(error=outcome.error)
+            return outcome
 
         event = TraceEvent(job_description(world.app, job), activity=_job_activity(world.app, job))
         return Action(event, partial(self._as_job, key, job, attempt))

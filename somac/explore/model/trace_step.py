@@ -85,6 +85,7 @@ class TraceEvent(Frozen):
     authenticated caller, with `roles` and `claims`. `draws` are the outcomes of its requests.
     `forgets` marks a restart that loses data. `stopped` is the number of
     transactions after which a handler with an `each` is interrupted, or 0 if it completes.
+    It `has_failed_partly` if an `each` has committed some of its writes before it failed.
     `activity` names the job or state timeout that runs, without its arguments or its entity.
     """
 
@@ -105,6 +106,7 @@ class TraceEvent(Frozen):
         default="ordinary", compare=False, repr=False
     )
     activity: str = field(default="", compare=False, repr=False)
+    has_failed_partly: bool = field(default=False, compare=False, repr=False)
 
     @property
     def sent(self) -> tuple[object, ...]:

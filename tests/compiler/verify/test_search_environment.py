@@ -208,6 +208,40 @@ def test_each_resumes_after_concurrent_calls(head, check, status, search, tmp_pa
     assert bool(broken_after(tmp_path / "app.cell", "r", titles)) == (status == "fail")
 
 
+FAILING_EACH = """
+    s.set("busy", "yes")
+    each 1 id in ["a", "b"] { require id == "a" || n.has(id) else Missing }
+    s.delete("busy")"""
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        f"on sweep() {{ {FAILING_EACH} }}",
+        f"every 1h {{ {FAILING_EACH} }}",
+        f"on begin() {{ later sweep() [tries 2] }}  on sweep() {{ {FAILING_EACH} }}",
+        f"on begin() {{ later sweep() [tries forever] }}  on sweep() {{ {FAILING_EACH} }}",
+    ],
+    ids=["call", "timer", "job", "job without an end"],
+)
+def test_a_failed_each_keeps_its_earlier_batches(code, search):
+    rule, *_ = search(f'rule "r" !s.has("busy")  {code}')
+    assert rule.status == "fail"
+    assert rule.sentence.endswith("a failed `each` does not undo its earlier batches")
+    assert "keeps the earlier batches of its `each`" in rule.calls[-1]
+
+
+def test_an_enforced_rule_rejects_each_batch_on_its_own(search):
+    findings = search("""
+        rule "one" [enforced] (n.get(_id) ?? 0) <= 1
+        rule "r" !s.has("done")
+        on sweep() {
+            each 1 amount in [2, 1] { n.set("a", amount) }
+            s.set("done", "yes")
+        }""")
+    assert not any(finding.calls for finding in findings if finding.prop == "r")
+
+
 def test_a_timer_does_not_overlap_with_its_own_each(search):
     [found] = search(f"""{AT_MOST_ONE}
         every 1h {{ each 1 id in ["k"] |> filter(id => !n.has(id)) {{ {ADD} }} }}""")
