@@ -63,7 +63,9 @@ def changes_since(
     changes = list(_Comparison(recorded, current, program, manifest).changes())
     renames = likely_renames(program, recorded, current) if _undecided(changes) else {}
     if renames and (earlier := with_earlier_names(program, renames)):
-        others = list(_Comparison(recorded, table_of(earlier), earlier, manifest).changes())
+        others = list(
+            _Comparison(recorded, table_of(earlier, manifest), earlier, manifest).changes()
+        )
         if _undecided(others) < _undecided(changes):
             pairs = ", ".join(f"`{old}` is now `{new}`" for new, old in renames.items())
             outcome = (
@@ -209,10 +211,8 @@ class _Comparison:
 def _of_route(name: str, old: Entry | None, new: Entry) -> Iterator[Change]:
     if old is None:
         if new.allowed:
-            what = "gets around the policies" if new.bypasses else "copies protected values"
-            yield Change(
-                Kind.CHANGED, f"`{name}` now {what}", new.location, _difference("", new.text)
-            )
+            details = _difference("", new.text)
+            yield Change(Kind.CHANGED, f"`{name}` {new.news}", new.location, details)
         elif new.is_recorded:
             yield Change(Kind.NARROWER, f"the guards of `{name}` are not recorded")
         return

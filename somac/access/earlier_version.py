@@ -14,10 +14,11 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.declarations.tenant_slots import NO_TENANT
 from ..frontend.parser import parse
-from ..frontend.program import Program, handlers_of, slots_of
+from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit, apply_edits
 from ..load import load_text
+from ..verify.machines.state_graph import state_names
 from .slots import named_slots, written_cells
 from .table import Table
 from .table_file import recorded_routes
@@ -106,6 +107,7 @@ def _name_groups(program: Program) -> Iterator[set[str]]:
     yield {cell.name for cell in program.all_cells}
     yield from ({part.name for part in record.fields} for record in program.records.values())
     for cell in program.live:
+        yield from ({*state_names(machine)} for machine in sections(cell, n.Machine))
         for handler in handlers_of(cell).values():
             variables = (x.name for x in walk(handler.body) if isinstance(x, n.Let))
             yield {*(param.name for param in handler.params), *variables}

@@ -9,15 +9,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 
+from somart.core.model.workflow_spec import UNTIL
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import has_trait
-from ..frontend.program import Program
+from ..frontend.program import Program, per_program
+from ..frontend.source import Span
 from ..resolve.access.rights import is_exempt
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import HandlerCall, LocalCall, resolve
 from ..resolve.code.scopes import Scopes, Var
 from ..typecheck import infer
+from ..typecheck.rules.suspensions import Suspension
 from . import values as v
 from .limits import NODES_PER_ROUTE
 from .operations import Operations
@@ -244,6 +248,8 @@ class Evaluator:
         match node:
             case n.Block(statements):
                 return self._block(statements)
+            case n.ExprStmt(value) if wait := _waits(self._program).get(node.span):
+                return self._wait(wait, value)
             case n.ExprStmt(value):
                 return self.value(value)
             case n.If(n.Bool(True) as test, then, None) if (
@@ -290,17 +296,31 @@ class Evaluator:
                 self._loop(node, UNIT, f"while {self.text(test)}")
             case n.Each(_, iterable, step, rest):
                 self._trace.has_commits = True
+                self._trace.commits += 1
                 self.function(step)(self.value(iterable))
                 return self.function(rest)(UNIT) if rest else UNIT
             case n.Emit():
                 self._operations.emit(node)
             case n.Later():
                 self._operations.later(node)
+            case Suspension(_, may_lack_result):
+                self._trace.commits += 1
+                # After an `else` that goes on, a check in the step protects nothing.
+                return self._opaque(node, "a step that may fail" if may_lack_result else "a step")
             case _:  # such as the `undo` of a workflow
-                with self._trace.inside(v.apply(type(node).__name__)):
-                    result = v.apply(type(node).__name__, *map(self.value, children(node)))
-                self._has_left = False
-                return result
+                return self._opaque(node, type(node).__name__)
+        return UNIT
+
+    def _opaque(self, node: n.Node, name: str) -> Value:
+        with self._trace.inside(v.apply(name)):
+            result = v.apply(name, *map(self.value, children(node)))
+        self._has_left = False
+        return result
+
+    def _wait(self, step: n.Step, test: n.Node) -> Value:
+        """Evaluate `until`, which lets a run go on like a `require`, unless it has a timeout."""
+        holds = v.outcome(f"until {step.options!r}", self.value(test))
+        self._trace.reject(Condition(holds, self.text(test)).opposite, test)
         return UNIT
 
     def _block(self, statements: Sequence[n.Stmt]) -> Value:
@@ -483,6 +503,13 @@ class Evaluator:
         for at, var in enumerate(carried):
             value, depth = self._frame.variables[var]
             self._frame.variables[var] = v.like(v.apply(f"variable {at}", loop), value), depth
+
+
+@per_program
+def _waits(program: Program) -> dict[Span, n.Step]:
+    """Return the `until` steps of all workflows, by the span of their condition."""
+    nodes = (node for flow in program.workflows for node in walk(flow.node))
+    return {x.value.span: x for x in nodes if isinstance(x, n.Step) and x.kind == UNTIL}
 
 
 def _may_validate(statement: n.Stmt, value: Value) -> bool:

@@ -23,6 +23,14 @@ def requirements(trace: Trace, copied: Collection[str], lines: RouteLines) -> It
             yield step.value
 
 
+def streams(trace: Trace, lines: RouteLines) -> Iterator[Value]:
+    """Yield the events that a route subscribes to, since it alone may protect public ones."""
+    for step in trace.steps:
+        if step.kind is Kind.STREAM:
+            lines.add_step(step)
+            yield v.apply("stream", step.value, all_hold(step.path))
+
+
 def guarded_steps(
     steps: Iterable[Step], result: Value, slot_names: Mapping[int, str], lines: RouteLines
 ) -> Iterator[Value]:

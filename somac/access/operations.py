@@ -12,7 +12,7 @@ from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program, sections
 from ..resolve.access.audiences import audience_of, named_row, named_slot
-from ..resolve.access.policies import restricting, slots_at
+from ..resolve.access.policies import policies_of, restricting, slots_at
 from ..resolve.access.rights import rights_of
 from ..resolve.access.unchecked_code import policy_operations, unchecked_operations
 from ..resolve.code.bodies import Body
@@ -151,7 +151,9 @@ class Operations:
             return self._with_effects(builtin, use, args)
         result = _pure(node.name, builtin, [v.exact(x) if x.literal else x for x in args], [])
         if node.name == "sse":
-            self._note(Kind.OUTPUT, node, result)
+            self._note(Kind.STREAM, node, result)
+        elif self._trace.as_system and self._program.is_generated(node.name.rpartition(".")[2]):
+            self._note(Kind.WRITE, node, result, bypasses=True)  # such as `cancel` of a run
         return result
 
     def _with_lambdas(self, builtin: Builtin, node: n.Call) -> Value:
@@ -257,6 +259,8 @@ class Operations:
         for option in (x for x in node.options if not isinstance(x.value, n.Forever)):
             code.value(option.value)
         job = next((job for job in job_calls(self._program) if job.node is node), None)
+        if isinstance(node, n.Cancel) and trace.as_system:  # Only the system may cancel any job.
+            self._note(Kind.WRITE, node, v.apply(f"cancel {node.name}", *args), bypasses=True)
         if job is None or job.callee is None or job.cancels:
             return
         first, first_error = len(trace.requirements), len(trace.errors)
@@ -276,14 +280,19 @@ class Operations:
 
     def _send(self, node: n.Node, payload: Value, name: str) -> None:
         """Note an event or a job. Without an audience, nodes keep it to the readers of its rows."""
-        audiences = audience_of(node)
+        trace, audiences = self._trace, audience_of(node)
         rows = [row for audience in audiences if (row := self._row_of(audience))]
         kinds = [v.apply(audience.kind) for audience in audiences]
         keys = [v.apply(row.name, row.key) for row in rows]
         self._note(Kind.OUTPUT, node, v.apply("send", payload, *kinds, *keys))
         if audiences and all(audience.kind != "caller" for audience in audiences):
-            trace = self._trace
             trace.sinks.append(Sink(payload, name, tuple(rows), node, trace.path, trace.as_system))
+        if audiences and policies_of(self._program):
+            names = [audience.kind for audience in audiences]
+            text = f"show {name} to [{', '.join(audience.span.text for audience in audiences)}]"
+            # Its number tells it from the other ones of the route, whatever their payloads.
+            value = v.outcome("audience", trace.drawn(f"{name} for {names}"), *keys)
+            trace.add(Step(Kind.PUBLIC if "public" in names else Kind.AUDIENCE, text, node, value))
 
     def _row_of(self, audience: n.Audience) -> Row | None:
         body = self._code.body

@@ -14,7 +14,7 @@ from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
 from ..resolve.access.policies import restricting
 from ..resolve.access.rights import client_handlers
-from ..resolve.annotations.access_control import AccessPolicy, enforced_access
+from ..resolve.annotations.access_control import EVENTS, enforced_access
 from ..resolve.annotations.routes import START_HOOKS
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
@@ -22,12 +22,12 @@ from ..verify.access_table import slot_names
 from . import values as v
 from .copies import Copy, CopyFinder
 from .evaluator import Evaluator
-from .guards import decisions, guarded_fields, guarded_steps, requirements
+from .guards import decisions, guarded_fields, guarded_steps, requirements, streams
 from .route_lines import RouteLines
 from .slots import tests_caller
-from .table import Entry, Reason, fingerprint
+from .table import Entry, fingerprint
 from .trace import Kind, Path, Step, Trace, all_hold
-from .typed_values import any_request, argument_of, constraints_of
+from .typed_values import any_request, argument_of, constraints_of, narrowed
 from .values import Origin, Value
 
 _USER = "a user"
@@ -65,6 +65,8 @@ class RouteRecorder:
         self._copies = list(copies.copies_in(self._trace))
         self._lines = RouteLines()
         self._entry = Entry("", location=(body.handler or body.root).span)
+        self._bypasses = _is_for_clients(body) and any(x.bypasses for x in self._trace.steps)
+        self._bypasses |= self._identifies
 
     def _evaluated(self, trace: Trace) -> tuple[Trace, Value]:
         return trace, Evaluator(self._program, trace).call(self._body, list(self._arguments()))
@@ -78,8 +80,7 @@ class RouteRecorder:
     def entry(self) -> Entry:
         entry, handler = self._entry, self._body.handler
         if _is_for_clients(self._body):
-            entry.bypasses = self._identifies or any(step.bypasses for step in self._trace.steps)
-            if entry.bypasses:
+            if self._bypasses:
                 self._add_bypass()
             else:
                 copied = {copy.source for copy in self._copies}
@@ -87,9 +88,11 @@ class RouteRecorder:
                 self._add_guarded_steps(self._trace.steps)
             self._require(guarded_fields(self._trace, self._result, self._lines))
             self._require(decisions(self._trace, self._result, self._lines))
+            self._require(streams(self._trace, self._lines))
         self._add_copies()
-        access = enforced_access(self._program, handler) if handler else None
-        guards = list(_declared_guards(access))
+        self._add_audiences()
+        entry.news = self._news()
+        guards = list(_declared_guards(self._program, handler)) if handler else []
         has_own_guard = bool(guards) and not (guards == [_USER] and self._needs_user_anyway())
         entry.is_recorded = has_own_guard or bool(entry.required or entry.allowed)
         entry.required += (fingerprint(v.apply(guard)) for guard in guards)
@@ -99,6 +102,11 @@ class RouteRecorder:
         entry.text = "\n".join([self._heading(paths, guards), *self._lines])
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
+
+    def _news(self) -> str:
+        if self._bypasses:
+            return "now gets around the policies"
+        return "now copies protected values" if self._copies else "now has a public event or job"
 
     def _heading(self, paths: list[str], guards: list[str]) -> str:
         if self._identifies or not _is_for_clients(self._body):
@@ -110,7 +118,7 @@ class RouteRecorder:
         steps = [step for step in self._trace.steps if step.kind in (Kind.READ, Kind.WRITE)]
         if not any(step.kind is Kind.WRITE for step in steps):  # Then the call itself succeeds.
             parts = v.leaves(self._result)
-            has_output = any(step.kind is Kind.OUTPUT for step in self._trace.steps)
+            has_output = any(step.kind in (Kind.OUTPUT, Kind.STREAM) for step in self._trace.steps)
             if has_output or not all(any(x.row for x in part.uses) for part in parts):
                 return False
         return bool(steps) and all(map(self._needs_user, steps))
@@ -123,8 +131,7 @@ class RouteRecorder:
     # --- Fingerprints -----------------------------------------------------------------------------
 
     def _allow(self, value: Value, text: str, node: n.Node, ignores_wording: bool = False) -> None:
-        self._entry.allowed.append(fingerprint(value, ignores_wording))
-        self._entry.reasons.setdefault(self._entry.allowed[-1], Reason(text, node.span))
+        self._entry.allow(fingerprint(value, ignores_wording), text, node.span)
 
     def _require(self, values: Iterable[Value]) -> None:
         self._entry.required += map(fingerprint, values)
@@ -140,7 +147,7 @@ class RouteRecorder:
         for param in self._body.handler.params:
             self._require(constraints_of(self._program, param))
         others = []
-        for step in trace.steps:
+        for step in (step for step in trace.steps if step.kind not in (Kind.AUDIENCE, Kind.PUBLIC)):
             value = v.apply(step.kind.name, step.value, all_hold(step.path))
             if trace.has_commits:
                 value = v.apply(
@@ -158,7 +165,11 @@ class RouteRecorder:
         self._add_response()
 
     def _add_response(self) -> None:
-        for part in v.leaves(self._result):
+        result, handler = self._result, self._body.handler
+        assert handler is not None
+        if handler.response and handler.returns:  # It also narrows the pages of a stream.
+            result = narrowed(self._program, result, handler.returns)
+        for part in v.leaves(result):
             has_secret = any(isinstance(origin, v.Draw) for origin in part.shows)
             if has_secret:
                 self._lines.add((), "return a random value")
@@ -166,9 +177,8 @@ class RouteRecorder:
                 fields = _fields_by_slot(x for x in part.shows if x.row and x.row.is_unchecked)
                 text = "; ".join(f"return {slot}: {', '.join(x)}" for slot, x in fields.items())
                 value = v.apply(text, part)
-                self._allow(
-                    value, text or "its response", self._body.handler or self._body.root, True
-                )
+                # In an identity, a string with a space is a role and no sentence.
+                self._allow(value, text or "its response", handler, not self._identifies)
         shown = (x for x in self._result.shows if x.row and x.row.is_unchecked)
         for slot, names in _fields_by_slot(shown).items():
             self._lines.add_fields((), f"return {slot}:", names)
@@ -176,7 +186,7 @@ class RouteRecorder:
     def _add_copies(self) -> None:
         groups: dict[tuple[Path, str, str], list[Copy]] = {}
         for copy in self._copies:
-            if self._entry.bypasses and copy.sink.as_system:
+            if self._bypasses and copy.sink.as_system:
                 continue  # The whole value has a fingerprint already.
             groups.setdefault((copy.sink.path, copy.source, copy.sink.name), []).append(copy)
         for (path, source, target), copies in groups.items():
@@ -186,18 +196,31 @@ class RouteRecorder:
                 text = f"copy {source} to {target}: {copy.field}"
                 self._allow(copy.value, text, copy.sink.node, ignores_wording=True)
 
+    def _add_audiences(self) -> None:
+        """Record who sees each event and job, which is their read policy."""
+        for step in self._trace.steps:
+            if step.kind is Kind.AUDIENCE:
+                self._lines.add_step(step)
+                self._require([step.value])
+            elif step.kind is Kind.PUBLIC:
+                self._allow(step.value, self._lines.add_step(step), step.node)
+
 
 def _guarding_slots(program: Program, trace: Trace) -> set[int]:
-    """Return the ids of the slots that only some users can read, if all may use another one."""
+    """Return the ids of the slots that only some users can read, if all may use something else."""
     slots = {id(x.slot): x.slot for x in trace.steps if x.slot and not x.as_system}
     uses = {(id(x.slot), x.operations) for x in trace.steps if x.slot and not x.as_system}
-    if all(tests_caller(program, slots[key], operations) for key, operations in uses):
+    is_open = any(step.kind is Kind.STREAM for step in trace.steps)  # It may have public events.
+    if not is_open and all(tests_caller(program, slots[key], some) for key, some in uses):
         return set()
     return {key for key, slot in slots.items() if tests_caller(program, slot, [READ])}
 
 
-def _declared_guards(access: AccessPolicy | None) -> Iterator[str]:
-    if access is None:
+def _declared_guards(program: Program, handler: n.Handler) -> Iterator[str]:
+    for annotation in handler.named:
+        if annotation.word == EVENTS:
+            yield f"{EVENTS}({', '.join(sorted(annotation.names))})"
+    if (access := enforced_access(program, handler)) is None:
         return
     if access.user or access.roles:
         yield _USER

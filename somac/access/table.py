@@ -31,8 +31,8 @@ class Entry:
     `identity` survives a new name, and it `is_recorded` if it adds anything to the policies. For a
     slot, `required` has the condition of each operation, and `tenant` its annotation.
 
-    Only the entries of a loaded program have the fields from `location` on: whether the route
-    `bypasses` a policy, and from which slots it has `copied` values.
+    Only the entries of a loaded program have the fields from `location` on: from which slots the
+    route has `copied` values, and the `news` to report if the record lacks the whole entry.
     """
 
     text: str
@@ -43,8 +43,13 @@ class Entry:
     is_recorded: bool = True
     location: Span | None = field(default=None, compare=False)
     reasons: dict[str, Reason] = field(default_factory=dict, compare=False)
-    bypasses: bool = field(default=False, compare=False)
     copied: set[str] = field(default_factory=set, compare=False)
+    news: str = field(default="", compare=False)
+
+    def allow(self, digest: str, text: str, location: Span) -> None:
+        """Add an `allowed` fingerprint, with the line and the code behind it."""
+        self.allowed.append(digest)
+        self.reasons.setdefault(digest, Reason(text, location))
 
 
 class Table(NamedTuple):

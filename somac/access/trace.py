@@ -45,6 +45,9 @@ class Kind(Enum):
     READ = auto()
     WRITE = auto()
     OUTPUT = auto()  # an event, a message or a request to another system
+    STREAM = auto()  # a subscription to events
+    AUDIENCE = auto()  # the limited audience of an event or a job
+    PUBLIC = auto()  # the audience of one that all can see
     FILTER = auto()  # a test of unchecked rows, which is only shown
 
 
@@ -88,7 +91,7 @@ class Trace:
 
     `scope` identifies the enclosing loops and jobs, and `versions` the writes to each slot so far.
     `draws` counts the calls that have a new result each time. With `has_commits`, a requirement
-    does not undo all that comes before it. To find a row in one of the `guarding_slots`, which
+    does not undo all that comes before it, and `commits` counts those so far. To find a row in one of the `guarding_slots`, which
     are ids, is a test of the caller.
     """
 
@@ -105,6 +108,7 @@ class Trace:
     first_requirement: int = 0
     """The number of requirements before the current transaction."""
     has_commits: bool = False
+    commits: int = 0
     words: dict[str, str] = field(default_factory=dict)
     """The source of the tests so far, by their digests."""
 
@@ -131,7 +135,10 @@ class Trace:
         is_plain = bool(path) and path[-1].heading == "if" and bool(path[-1].text)
         text = f"require {path[-1].opposite.text}" if is_plain else "fail"
         outer = path[:-1] if is_plain else path
-        self.steps.append(Step(Kind.REQUIREMENT, text, node, self.requirements[-1], outer))
+        value = self.requirements[-1]
+        if self.commits:  # It does not protect what is committed already.
+            value = v.apply(f"after {self.commits} commits", value)
+        self.steps.append(Step(Kind.REQUIREMENT, text, node, value, outer))
 
     def irrevocable(self, value: Value) -> Value:
         """Return an output that a later failure does not take back."""

@@ -28,7 +28,7 @@ def row_of(
 
 def argument_of(program: Program, param: n.Param) -> Value:
     """Return what a client sends. Its types are part of it, because they limit the client."""
-    whole = v.apply(f"argument {param.name} {_signature(program, param.type)} {param.default!r}")
+    whole = v.apply(f"argument {param.name} {signature(program, param.type)} {param.default!r}")
     if any(word in ("header", "cookie") for word, _ in param.type.notes):
         whole = v.from_caller(whole)
     return _expanded(program, param.type, whole, lambda path: Origin(None, f"{param.name}.{path}"))
@@ -64,7 +64,7 @@ def _declared_parts(
         yield from _declared_parts(program, part, path + step, (*outer, declared.name))
 
 
-def _signature(program: Program, declared: n.TypeRef) -> str:
+def signature(program: Program, declared: n.TypeRef) -> str:
     """Return what identifies the structure of a type, whatever the names of its records."""
 
     def kind(part: n.TypeRef) -> list[str]:
@@ -111,8 +111,8 @@ def narrowed(program: Program, value: Value, declared: n.TypeRef) -> Value:
     record = program.records.get(declared.name)
     if record is None or value.fields is None:  # The value may show whatever the type declares.
         is_plain = not any(origin.row for origin in value.shows) or not (record or declared.args)
-        signature = _signature(program, declared)
-        return value if is_plain else v.like(v.apply(f"as {signature}", value), value)
+        structure = signature(program, declared)
+        return value if is_plain else v.like(v.apply(f"as {structure}", value), value)
     kept = {
         part.name: narrowed(program, value.fields[part.name], part.type)
         for part in record.fields

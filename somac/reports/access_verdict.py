@@ -64,7 +64,7 @@ class AccessReview:
         if self._labels:
             self._problem = self._labels.decide(manifest, cache)
         elif self._table:
-            current = table_of(self._program)
+            current = table_of(self._program, manifest)
             self._changes = changes_since(self._table, current, self._program, manifest)
             self._table = current  # Whatever it adds is a failure.
 

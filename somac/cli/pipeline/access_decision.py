@@ -21,4 +21,8 @@ def access_table_of(unit: CompilationUnit) -> Table:
     """Return the table of a program that passes `check`. It needs a deep stack."""
     status = [""]
     with progress(lambda: status[-1]):
-        return table_of(unit.program, lambda done, total: status.append(f"route {done} of {total}"))
+        return table_of(
+            unit.program,
+            unit.manifest,
+            lambda done, total: status.append(f"route {done} of {total}"),
+        )

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.access import evaluator
-from tests.compiler.access.versions import changes_between, kinds_between, route_text
+from tests.compiler.access.versions import changes_between, kinds_between, route_text, sides_of
 
 pytestmark = pytest.mark.slow
 
@@ -35,9 +35,7 @@ def docs(code, marks="user, bypass_policies"):
 
 
 def versions(code, marks="user, bypass_policies"):
-    """Return the two programs that `«old»«new»` in the code or the marks stands for."""
-    parts = docs(code, marks).replace("»«", "«").replace("»", "«").split("«")
-    return ["".join(x for at, x in enumerate(parts) if at % 3 in (0, side)) for side in (1, 2)]
+    return sides_of(docs(code, marks))
 
 
 OWNER = 'require doc(id).owner == req.user else 403 "Not yours."\n'

@@ -15,6 +15,12 @@ def checked(source, edition="2028"):
     return program
 
 
+def sides_of(source):
+    """Return the two programs that `«old»«new»` in a source stands for."""
+    parts = source.replace("»«", "«").replace("»", "«").split("«")
+    return ["".join(x for at, x in enumerate(parts) if at % 3 in (0, side)) for side in (1, 2)]
+
+
 def changes_between(old, new, edition="2028"):
     assert old != new
     program = checked(new, edition)
