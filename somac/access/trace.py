@@ -91,8 +91,8 @@ class Trace:
 
     `scope` identifies the enclosing loops and jobs, and `versions` the writes to each slot so far.
     `draws` counts the calls that have a new result each time. With `has_commits`, a requirement
-    does not undo all that comes before it, and `commits` counts those so far. To find a row in one of the `guarding_slots`, which
-    are ids, is a test of the caller.
+    does not undo all that comes before it, and `commits` counts those so far. To find a row in
+    one of the `guarding_slots`, which are ids, is a test of the caller.
     """
 
     as_system: bool = False

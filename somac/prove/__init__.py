@@ -5,13 +5,14 @@ See design/verifier.md.
 
 Reading order, from the lowest layer up:
 
-1. `limits` and `results`: budgets and results, which need no z3.
+1. `limits`, `budget` and `results`: budgets and results, which need no z3.
 2. `smt/`: logical terms, and the connection to z3.
 3. `memory_model/`: symbolic values, tables and states.
 4. `symbolic/`: the symbolic execution of the steps of a program.
 5. `invariants/`: guesses lemmas, and keeps those that are inductive.
 6. `goals/`: the proofs of rules, policies and liveness, and hints when they fail.
 7. `access/`: the access table, which says who can read and write each slot.
+8. `edits/`: checks edited handlers against the proofs of an earlier run.
 """
 
 from __future__ import annotations

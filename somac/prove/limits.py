@@ -89,6 +89,16 @@ LIST_CHOICES = 4
 """The nested choices between Lists that are moved out of one sum."""
 RULE_RESOURCES = 4_000_000
 """The resources after which a property gets no further attempt, unless its proof is required."""
+RUN_RESOURCES = 40_000_000
+"""The resources of one run for all attempts with lemmas, apart from those of required proofs."""
+RESOURCES_PER_HANDLER = 200_000
+"""The same for each handler of a large program."""
+THOROUGH_FACTOR = 5
+"""The multiple of that budget for `--strict` and `--thorough`."""
+LEMMAS_SHARE = 0.75
+"""The part of the remaining budget that the guesses about one cone may use."""
+HINTS = 8
+"""The failed proofs of one run, apart from required ones, for which a hint is prepared."""
 CACHED_REPLY_BYTES = 4_000_000
 """The size up to which replies of z3 are kept that the latest run, or selection, did not use."""
 INNER_SUMS = 4

@@ -88,6 +88,7 @@ class Obstacle(Frozen):
     is_cut_short: bool = False  # whether a larger budget would allow further attempts
     example: Example | None = None
     note: Approximation | None = None
+    is_over_budget: bool = False  # whether the budget of the whole run has ended its attempts
 
     def __reduce__(self) -> tuple[object, ...]:  # for the results of worker processes
         return Obstacle, tuple(getattr(self, name) for name in Obstacle.positional)
@@ -121,3 +122,7 @@ class Proof(Frozen):
     @property
     def is_cut_short(self) -> bool:
         return self.obstacle is not None and self.obstacle.is_cut_short
+
+    @property
+    def is_over_budget(self) -> bool:
+        return self.obstacle is not None and self.obstacle.is_over_budget

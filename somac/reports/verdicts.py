@@ -5,8 +5,8 @@ A violation that the explorer has replayed always wins over a proof.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -19,13 +19,11 @@ from ..resolve.annotations.scale_settings import consistency_of
 from ..resolve.data_flow.rule_reads import rule_reads
 from ..verify.data_rules import (
     as_verified,
-    final_states_of,
-    has_properties,
     manifest_line,
 )
-from ..verify.logic.model_cache import ModelCache
 from ..verify.machines.waiting_states import LIVENESS
 from ..verify.results.findings import (
+    CONTINUE,
     ENFORCED,
     INCONCLUSIVE,
     PROVED,
@@ -38,18 +36,14 @@ from ..verify.results.findings import (
 )
 from ..verify.results.report import PropertyVerdict, VerifyReport
 from ..verify.selection import EVERYTHING, Selection
-from .access_verdict import AccessReview
-from .liveness_verdicts import with_liveness
 
 if TYPE_CHECKING:
-    from ..explore import ExplorationResult, SearchBudget
+    from ..explore import ExplorationResult
     from ..explore.counterexamples.counterexample_report import TracedFinding
     from ..prove.results import Obstacle, Proof
     from .policy_verdicts import PolicyVerdicts
 
 Remark = tuple[str, str]
-Listener = Callable[[str, str], None]
-"""Takes the name of a property and its verdict."""
 
 _WEAK = ("eventual", "causal")
 _BY_STATUS: dict[Status, VerdictKind] = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
@@ -57,79 +51,10 @@ _ON_REQUEST = "`--thorough` or `--rule` tries to prove that no handler relies on
 _PROVER_BUG = "the prover accepted this property, which is a bug in Soma: please report it"
 
 
-def with_verdicts(
-    report: VerifyReport,
-    program: Program,
-    manifest: Manifest,
-    budget: SearchBudget | None = None,
-    failing_calls: bool = False,
-    cache: ModelCache | None = None,
-    on_verdict: Listener | None = None,
-    selection: Selection = EVERYTHING,
-    is_short: bool = False,
-    lists_lemmas: bool = True,
-    decides_liveness: bool = False,
-    trusts_proofs: bool = False,
-) -> VerifyReport:
-    """Return the model checker's report with the verdicts on the data of a program that compiles.
-
-    A program without data properties gets findings about its calls only with `failing_calls`, so
-    that its piped output stays the same. A deep `budget` also searches what is proved.
-    If there are several rules, `on_verdict` gets each result as it comes.
-    Only a report that `lists_lemmas` can be shown in full, or be used for a certificate.
-    With `decides_liveness`, that comes last, and uses the lemmas of the rules.
-    If it `trusts_proofs`, the search runs only for a selected rule that has none.
-    """
-
-    def with_machines(report: VerifyReport) -> VerifyReport:
-        if not decides_liveness:
-            return report
-        return with_liveness(report, program, manifest, cache, on_verdict)
-
-    has_rules = has_properties(program, manifest)
-    is_complete = failing_calls or has_rules or bool(policies_of(program))
-    ruled, errors = as_verified(program, manifest)
-    on_verdict = on_verdict if _rules(ruled)[1:] else None
-    access = AccessReview(ruled)
-    if selection == EVERYTHING and not (errors or trusts_proofs):
-        access.decide(manifest, cache)
-    if not (is_complete or _has_liveness(report, manifest)):
-        return access.added_to(with_machines(report))
-    if errors:
-        return replace(report, diagnostics=(*report.diagnostics, *errors))
-    from ..explore import PriorResults, SearchBudget, explore  # imports the runtime
-
-    policies = selection.policies_in(ruled)
-    budget = budget or SearchBudget(is_short=is_short)
-    with ExitStack() as work:
-        of_rules = of_policies = None
-        if has_rules:
-            from .rule_verification import rule_verification  # imports the prover
-
-            rules = rule_verification(
-                ruled, manifest, budget, cache, on_verdict, selection, trusts_proofs
-            )
-            of_rules = work.enter_context(rules).prove(lists_lemmas, trusts_proofs)
-        if policies:
-            from .policy_verification import policy_verification  # imports the prover
-
-            verification = policy_verification(
-                ruled, manifest, budget, cache, lists_lemmas, selection, access
-            )
-            of_policies = work.enter_context(verification)
-        report = with_machines(report)
-        if verdicts := of_policies and of_policies():
-            report = _with_policies(report, ruled, manifest, verdicts, on_verdict)
-        if of_rules is not None:
-            searched, proofs = of_rules()
-        else:
-            long_budget = replace(budget, is_short=False)
-            searched, proofs = explore(program, manifest, long_budget, PriorResults()), {}
-    if budget.is_short and (has_rules or policies):
-        report = replace(report, is_short=True)
-    judge = _Judge(ruled, manifest, proofs)
-    report = _with_findings(report, searched, judge, is_complete, selection)
-    return access.added_to(report, verdicts.shown if verdicts else ())
+def continuation(program: Program, option: str, name: str) -> Remark:
+    """Return the remark with the command that spends a larger budget on one property."""
+    words = ["soma", "verify", program.source.path, "--thorough", option, name]
+    return CONTINUE, shlex.join(words)
 
 
 def _is_selected(finding: TracedFinding, selection: Selection) -> bool:
@@ -138,14 +63,17 @@ def _is_selected(finding: TracedFinding, selection: Selection) -> bool:
     return not (finding.trace and finding.trace[-1].cell in selection.skipped_cells)
 
 
-def _with_findings(
+def with_findings(
     report: VerifyReport,
+    program: Program,
+    manifest: Manifest,
     searched: ExplorationResult,
-    judge: _Judge,
+    proofs: Mapping[str, Proof],
     is_complete: bool,
     selection: Selection,
 ) -> VerifyReport:
     """Add the verdicts on what was searched: on all of it, or else only on stuck entities."""
+    judge = _Judge(program, manifest, proofs)
     if searched.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     selected = (item for item in searched.findings if _is_selected(item, selection))
@@ -163,28 +91,20 @@ def _with_findings(
     )
 
 
-def _with_policies(
-    report: VerifyReport,
-    program: Program,
-    manifest: Manifest,
-    verdicts: PolicyVerdicts,
-    on_verdict: Listener | None,
+def with_policies(
+    report: VerifyReport, program: Program, manifest: Manifest, verdicts: PolicyVerdicts
 ) -> VerifyReport:
     """Add the verdicts on policies."""
     results, warnings, notes, _ = verdicts
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
     for finding, proof in results:
         remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))
+        if proof.is_over_budget:
+            remarks += (continuation(program, "--rule", proof.name),)
         finding = replace(finding, remarks=finding.remarks or remarks)
         # Self-granted access and leaks are outside what `[proved]` requires.
         findings.append(finding if proof.proved else judge.with_requirement(finding))
-        if on_verdict:
-            on_verdict(finding.prop, finding.verdict)
     return replace(report, findings=(*findings, *warnings), advice=(*report.advice, *notes))
-
-
-def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:
-    return any(final_states_of(manifest.verify, one.machine) is not None for one in report.temporal)
 
 
 def with_blocked_entities(report: VerifyReport) -> VerifyReport:
@@ -291,7 +211,14 @@ class _Judge:
             return plain
         if plain.verdict == INCONCLUSIVE:
             plain = self._at_suspect(plain, proof.obstacle)
-        return replace(plain, remarks=tuple(_hints(proof.obstacle, is_enforced)))
+        remarks = tuple(_hints(proof.obstacle, is_enforced))
+        if proof.is_over_budget:
+            remarks += (continuation(self._program, "--rule", found.prop),)
+            if plain.verdict == TESTED:
+                sentence = f"the budget ended before a proof was found; it {plain.sentence}"
+                plain = replace(plain, status="warning", sentence=sentence, extent="")
+                plain = replace(plain, verdict=INCONCLUSIVE)
+        return replace(plain, remarks=remarks)
 
     def _at_suspect(self, finding: TracedFinding, obstacle: Obstacle) -> TracedFinding:
         """Point at the handler at which the proof fails, if the search blames another one."""

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 from somart.core.protocols.capabilities import delivers
@@ -16,10 +15,11 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Severity
 from ...frontend.program import Program
 from ...manifest import REQUIRE_PROOF, Manifest
-from ...reports.liveness_verdicts import with_liveness
-from ...reports.verdicts import with_verdicts
 from ...resolve.access.policies import policies_of
 from ...resolve.code.python_modules import python_calls
+from ...schedule.liveness_verdicts import with_liveness
+from ...schedule.options import RunOptions
+from ...schedule.order import with_verdicts
 from ...verify import verify
 from ...verify.data_rules import as_verified, has_properties
 from ...verify.logic.model_cache import ModelCache
@@ -55,7 +55,8 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             if not everything:
                 return _required_only(unit, report, cache)
-            report = with_verdicts(report, program, manifest, cache=cache, decides_liveness=True)
+            options = RunOptions(cache=cache, decides_liveness=True)
+            report = with_verdicts(report, program, manifest, options)
     complete = summary(report)
     if TIMED_OUT not in report.advice:
         store_verdicts(path, program, manifest, complete)
@@ -87,15 +88,15 @@ def _required_only(
 def _with_required_proofs(
     report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None
 ) -> VerifyReport:
-    decide = partial(with_verdicts, cache=cache, is_short=True, trusts_proofs=True)
+    options = RunOptions(cache=cache, is_short=True, trusts_proofs=True)
     ruled = as_verified(program, manifest)[0]
     selection = required_selection(ruled, manifest)
-    required = decide(report, program, manifest, selection=selection)
+    required = with_verdicts(report, program, manifest, options._replace(selection=selection))
     # The search for the other rules of a cell reaches further states, which suggest lemmas.
     wider = required_selection(ruled, manifest, beside=_unproved(summary(required)))
     if wider == selection or any(finding.verdict == VIOLATED for finding in required.findings):
         return required
-    return decide(report, program, manifest, selection=wider)
+    return with_verdicts(report, program, manifest, options._replace(selection=wider))
 
 
 def _needs_search(verdict: PropertyVerdict) -> bool:

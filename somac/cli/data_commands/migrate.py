@@ -252,7 +252,7 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     from ...frontend.diagnostics import Severity
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
-    from ...reports.rule_verification import proofs_of
+    from ...schedule.rule_verification import proofs_of
     from ...verify.data_rules import has_manifest_properties, has_properties
     from ..pipeline.result_cache import model_cache
 

@@ -28,7 +28,8 @@ WARNINGS_MAX = 7  # failures have no such limits
 LINES_MAX = 25
 LARGE = 30  # with more properties in several files, those that pass are counted by module
 MACHINES_MAX = 3
-HINTS = ("bug", "hint", "add", "fix", "needs", "assumes")  # the remarks that say what to do next
+HINTS = ("bug", "hint", "add", "fix", "needs", "assumes", "continue")
+"""The remarks that say what to do next."""
 BRIEF_REMARKS = ("enforcement", "replicas")  # `--full` also has lemmas and the like
 VERDICTS = ("proved", "enforced", "tested", "inconclusive", "violated")
 HARD = "\u00a0"  # non-breaking space
@@ -308,9 +309,9 @@ class SummaryRenderer:
             yield from self.marked(WORST_FIRST[ranks[path]], text, "")
 
     def remark(self, label: str, text: str) -> list[str]:
-        """Return the lines of a remark. A rule to add is not wrapped, so that it can be pasted."""
+        """Return the lines of a remark. A rule or a command is not wrapped, so it can be pasted."""
         line = f"{label}: {text}"
-        return [f"      {line}"] if label == "add" else self.wrapped(line, "      ")
+        return [f"      {line}"] if label in ("add", "continue") else self.wrapped(line, "      ")
 
     def problem(self, entry: SummaryEntry) -> Iterator[str]:
         """Yield a problem's number, description and source line."""

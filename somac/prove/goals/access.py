@@ -7,17 +7,20 @@ ordinary induction shows that it stays empty. See design/verifier.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
+from functools import cached_property
 
 from ...frontend import nodes as n
 from ...resolve.access.absence_checks import AbsenceCheck, HiddenRead
 from ...resolve.access.rights import rights_of
 from ...resolve.code.bodies import Body
 from ..invariants.descriptions import LemmaPrinter
-from ..invariants.lemmas import LemmasWithCopies
+from ..invariants.induction import FAILURES, Induction
+from ..invariants.lemmas import Lemmas, LemmasWithCopies
 from ..invariants.properties import Property
-from ..invariants.queries import may_hold
+from ..invariants.queries import Fact, may_hold
 from ..limits import RULE_RESOURCES
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE
@@ -57,28 +60,40 @@ class AccessProver:
         context.tables, start.run = copy(context.tables), copy(start.run)
         context.tables.by_name, start.run.now = dict(context.tables.by_name), copy(start.run.now)
         self._context, self._steps = context, [start, *model.steps[1:]]
-        self._validates, self._new_solver = model.validates, new_solver
+        self._new_solver = new_solver
+        calls = (*transactions_of(context, model.validates), *job_steps(context, True))
+        self._calls = list(filter(model.includes, calls))
         self._properties, self._groups = list(model.properties), list(groups)
         tables = [_table_of(at, checks) for at, checks in enumerate(groups)]
         self._probes = [list(self._watch(*x)) for x in zip(tables, groups, strict=True)]
-        # Lemmas are proved for one order of transactions, which only these tables share.
-        # This may run in another process, so what it adds to them must reach no later proof.
-        self._shared = model.lemmas("strong" if context.tables.is_clustered else None).copy()
+        self.model = model
+        self._failures: dict[Property, Outcome] = {}
+        self._used: list[list[Fact]] = []
+        self._claims = [self._claim(table) for table in tables]
+
+    @cached_property
+    def _shared(self) -> Lemmas:
+        """The lemmas so far of the tables that share one order of transactions.
+
+        This may run in another process, so what it adds to them must reach no later proof.
+        """
+        return self.model.lemmas("strong" if self._context.tables.is_clustered else None).copy()
+
+    def _unproved_rules(self) -> list[Property]:
+        """A rule is not attempted twice, but an enforced one helps even without a proof."""
         usable, results = set(self._shared.usable), self._shared.rules
-        # A rule is not attempted twice, but an enforced one helps even without a proof.
-        self._rules = [
+        return [
             rule
-            for rule in self._properties
+            for rule in self.model.properties
             if rule.gap is None and usable.issuperset(rule.run.tables_read)
             if rule.number not in results.proved
             if rule.is_checked or rule.number not in results.failed
         ]
-        self._claims = [self._claim(table) for table in tables]
 
     def _watch(self, table: Table, checks: Sequence[AbsenceCheck]) -> Iterator[Step]:
         """Yield the steps that have these checks, which also write to `table`."""
         context = self._context
-        for step in (*transactions_of(context, self._validates), *job_steps(context, True)):
+        for step in self._calls:
             if own := [one for one in checks if step.body and one.entry.root is step.body.root]:
                 probe = copy(step)
                 probe.run, probe.args = Execution("access", context.types), []
@@ -99,7 +114,7 @@ class AccessProver:
         skipped = {(id(check.entry.root), id(check.read.slot)) for check in scoped}
         context, program, solver = self._context, self._context.program, self._new_solver()
         groups = []
-        for step in (*transactions_of(context, self._validates), *job_steps(context, True)):
+        for step in self._calls:
             if not (slots and step.body and rights_of(program).is_restricted(step.body)):
                 continue
             for slot, (gain, passed) in zip(
@@ -136,26 +151,64 @@ class AccessProver:
         self._properties.append(claim)
         return claim
 
+    def begin(self) -> dict[int, Proof]:
+        """Return the results for all groups without lemmas."""
+        probes = [probe for own in self._probes for probe in own]
+        duties = [(step, duty) for step in (*self._steps, *probes) for duty in step.obligations]
+        prover = self._prover(Lemmas(self._context, duties, ()))
+        outcomes = dict(prover.begin(self._claims, {}))
+        self._failures = dict(prover.finish(Effort.NO_LEMMAS))
+        outcomes |= self._failures
+        return {at: self._proof(at, outcomes[claim]) for at, claim in enumerate(self._claims)}
+
     def prove(
         self, numbers: Collection[int], effort: Effort, required: Collection[int] = ()
     ) -> dict[int, Proof]:
-        """Return the results for some groups. A search for lemmas also uses the rules.
+        """Return the results for some groups that `begin` has not proved. This uses the rules too.
 
-        Each proof that is not `required` has the budget of a rule.
+        Each proof that is not `required` has the allowance of a rule.
         """
         probes = [probe for at in numbers for probe in self._probes[at]]
         lemmas = LemmasWithCopies(self._shared, self._context, self._steps, probes)
-        prover = Prover(
-            self._context, self._new_solver, lemmas, explains=False, minimizes=self._lists_lemmas
-        )
+        prover = self._prover(lemmas)
         if effort >= Effort.FEW_LEMMAS:
             prover.proved |= lemmas.rules.proved
         claims = [self._claims[at] for at in numbers]
-        rules = self._rules if effort >= Effort.FEW_LEMMAS else []
+        rules = self._unproved_rules() if effort >= Effort.FEW_LEMMAS else []
         optional = [self._claims[at] for at in numbers if at not in required]
         allowances = dict.fromkeys((*optional, *rules), RULE_RESOURCES)
-        outcomes = dict(prover.prove(claims, effort, allowances, others=rules))
+        outcomes = dict(prover.begin(claims, allowances, rules, self._failures))
+        outcomes.update(prover.finish(effort))
+        self._used += (outcome.used for outcome in outcomes.values() if outcome.obstacle is None)
         return {at: self._proof(at, outcomes[self._claims[at]]) for at in numbers}
+
+    def prove_from(self, number: int, known: Sequence[Fact]) -> Proof | None:
+        """Return the proof of a group from facts that are known never to hold, or None."""
+        probes, claim, read = self._probes[number], self._claims[number], self.tables_read(number)
+        loops = frozenset(head.name for probe in probes for head in probe.run.now.loops)
+        facts = [Fact(claim.violation, rule=claim.number)]
+        for fact in known:
+            if fact.tables <= read and not fact.term.height:
+                facts.append(replace(fact, is_given=True, is_rejected=False, waived=loops))
+        duties = [(probe, duty) for probe in probes for duty in probe.obligations]
+        with suppress(*FAILURES):
+            induction = Induction(self._new_solver(), duties, facts, self._context.tables.by_name)
+            if induction.proves(lambda *_: None):
+                used = induction.support() if self._lists_lemmas else []
+                return self._proof(number, Outcome(used=[facts[at] for at, *_ in used]))
+        return None
+
+    def tables_read(self, number: int) -> frozenset[str]:
+        return frozenset(name for probe in self._probes[number] for name in probe.run.tables_read)
+
+    def proved_groups(self) -> list[list[Fact]]:
+        """Return the lemmas that `prove` has found, and then the facts of each of its proofs."""
+        return [list(self._shared.proved.values()), *self._used] if self._used else []
+
+    def _prover(self, lemmas: Lemmas) -> Prover:
+        return Prover(
+            self._context, self._new_solver, lemmas, explains=False, minimizes=self._lists_lemmas
+        )
 
     def _proof(self, number: int, outcome: Outcome) -> Proof:
         claim, check = self._claims[number], self._groups[number][0]
@@ -168,7 +221,10 @@ class AccessProver:
                     " a job or a later step"
                 )
             obstacle = Obstacle("unmodelled", message, check.condition.span, handler=name)
-            obstacle = replace(obstacle, is_cut_short=outcome.obstacle.is_cut_short)
+            cut = outcome.obstacle
+            obstacle = replace(
+                obstacle, is_cut_short=cut.is_cut_short, is_over_budget=cut.is_over_budget
+            )
             return Proof(claim.kind, claim.name, obstacle)
         printer = LemmaPrinter(self._context.tables.by_name)
         used = outcome.used[1:] if self._lists_lemmas else []

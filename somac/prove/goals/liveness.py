@@ -131,8 +131,15 @@ def _if_checked(step: Step, obligation: Obligation) -> Obligation:
     return replace(obligation, goal=replace(obligation.goal, condition=condition))
 
 
+class NeedsMoreWork(Exception):
+    """A first attempt cannot decide a property without lemmas or a search."""
+
+
 class LivenessModel:
-    """The steps of a program, and the queries about them that all its machines share."""
+    """The steps of a program, and the queries about them that all its machines share.
+
+    While it `is_first_attempt`, a request for lemmas raises NeedsMoreWork.
+    """
 
     def __init__(self, model: ProgramModel, solver: Solver) -> None:
         context = self.context = model.context
@@ -140,6 +147,13 @@ class LivenessModel:
         self.entries = [*transactions_of(context, model.validates), *job_steps(context)]
         self._excluded_keys: dict[Term, list[Fact]] = {}
         self._lemmas_of = model.lemmas
+        self.is_first_attempt = False
+        self.guessed_tables: set[str] = set()
+        """The tables about which lemmas were guessed here, apart from the shared ones."""
+
+    def begin_costly_work(self) -> None:
+        if self.is_first_attempt:
+            raise NeedsMoreWork
 
     def failed_rules(self, level: str | None) -> set[int]:
         """Return the numbers of the rules whose proof has been attempted in vain."""
@@ -147,6 +161,7 @@ class LivenessModel:
 
     def known_facts(self, level: str | None, names: Collection[str]) -> list[Fact]:
         """Return the lemmas and the proved rules about some tables, which the rules also use."""
+        self.begin_costly_work()
         lemmas = self._lemmas_of(level)
         cone = lemmas.cone(name for name in sorted(names) if name in lemmas.usable)
         lemmas.establish([cone], lambda: self._solver)
@@ -210,6 +225,8 @@ class LivenessModel:
 
     def invariants(self, facts: Sequence[Fact], steps: Sequence[Step]) -> list[Fact]:
         """Return those of the facts that none of the steps can ever make true."""
+        self.begin_costly_work()
+        self.guessed_tables.update(*(fact.tables for fact in facts))
         duties = [(step, _if_checked(step, x)) for step in steps for x in step.obligations]
         with suppress(*FAILURES):
             return Induction(self._solver, duties, facts, self.context.tables.by_name).survivors()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 from ...frontend.program import Program
 from ...manifest import Manifest
 from ...resolve.annotations.scale_settings import consistency_of
@@ -9,10 +11,11 @@ from ...verify.per_manifest import per_manifest
 from ..invariants.cones import Cones
 from ..invariants.lemmas import Lemmas
 from ..invariants.properties import properties_of
+from ..invariants.queries import Fact
 from ..invariants.row_facts import declared_facts
 from ..memory_model.context import Context
 from ..memory_model.tables import Table
-from ..symbolic.steps import translate_steps
+from ..symbolic.steps import Step, translate_steps
 
 LOCAL = "local"
 """The level of the tables that each node of a cluster has for itself."""
@@ -25,9 +28,22 @@ class ProgramModel:
         self.context = Context(program, manifest)
         self.properties = properties_of(self.context, manifest)
         self.validates = manifest.serve.types != "loose"
-        self.steps = translate_steps(self.context, self.validates, self._read)
+        self.steps = self._translated()
         self.cones = Cones(self.context, self.steps)
         self._lemmas: dict[str | None, Lemmas] = {}
+
+    def _translated(self) -> list[Step]:
+        return translate_steps(self.context, self.validates, self._read)
+
+    def includes(self, step: Step) -> bool:
+        """Return whether the model is about a step. One for an edit leaves out the others."""
+        return True
+
+    def proved_groups(self) -> Iterator[Iterable[Fact]]:
+        """Yield the lemmas that are proved so far, and then the facts of each proved rule."""
+        yield from (lemmas.proved.values() for lemmas in self._lemmas.values())
+        for lemmas in self._lemmas.values():
+            yield from lemmas.rules.proved.values()
 
     def level_of(self, table: Table) -> str | None:
         """Return the group of tables that all transactions see in one order, or else `LOCAL`."""
@@ -57,11 +73,12 @@ def _translation(program: Program, manifest: Manifest) -> ProgramModel:
     return ProgramModel(program, manifest)
 
 
-def model_of(program: Program, manifest: Manifest) -> ProgramModel:
+def model_of(program: Program, manifest: Manifest, reader: str = "") -> ProgramModel:
     """Return the program's translation for its next user, who may only add lemmas.
 
-    That user guesses lemmas about the fields that it reads itself, not those of earlier users.
+    That user guesses lemmas about the fields that it reads itself, not those of other users. It
+    resumes its work with `RowTypes.read_as`.
     """
     model = _translation(program, manifest)
-    model.context.types.forget_later_reads()
+    model.context.types.read_as(reader, is_new=True)
     return model

@@ -1,5 +1,6 @@
 """Proves each property alone if possible, then with the shared lemmas, and then with its own.
 
+The shared lemmas are first about the tables of the property, and then about its cone.
 Every search for one property has its own solver, and every step its own budget. Whatever is tried
 with the help of other properties is also tried without them if it reaches a limit.
 """
@@ -9,13 +10,14 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from copy import copy
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from functools import partial
 from itertools import chain, islice
 
+from ..budget import WorkBudget
 from ..invariants.cones import merged
 from ..invariants.counters import CounterGuesses
 from ..invariants.facts import FactFinder
@@ -33,6 +35,8 @@ from ..limits import (
     FACTS,
     FEW_FACTS,
     HELPERS,
+    HINTS,
+    LEMMAS_SHARE,
     PARALLEL_DUTIES,
     SINGLE_FACTS,
     WIDE_CONE_TABLES,
@@ -75,6 +79,8 @@ class Outcome:
     loop: str = ""  # at whose head the property fails
     step: int | None = None  # the index of the step after which it fails
     counters: list[Fact] = field(default_factory=list)  # lemmas that a hint must respect
+    cost: int = 0  # of the latest round, for the budget of the run
+    is_over_budget: bool = False  # whether that round has used all of its share
 
     @property
     def is_limited(self) -> bool:
@@ -84,6 +90,7 @@ class Outcome:
 ONE_ATTEMPT = -1
 """The allowance of a property that is proved only if it needs no lemma."""
 Outcomes = Iterator[tuple[Property, Outcome]]
+Method = Callable[[Property, Solver], Outcome]
 
 
 class Prover:
@@ -117,30 +124,48 @@ class Prover:
         self._helped: dict[Property, int] = {}
         self._cones: dict[tuple[Property, int, int], list[str]] = {}
         self._widened: list[Property] = []
+        self._over_budget: set[Property] = set()
+        self._cache = new_solver if isinstance(new_solver, ReplyCache) else None
+        self._unlimited = WorkBudget()
 
-    def prove(
+    @property
+    def _budget(self) -> WorkBudget:
+        return self._cache.budget if self._cache else self._unlimited
+
+    def begin(
         self,
         properties: Sequence[Property],
-        effort: Effort,
         allowances: Mapping[Property, int],
-        search: ConcurrentSearch | None = None,
         others: Sequence[Property] = (),
+        failures: Mapping[Property, Outcome] | None = None,
     ) -> Outcomes:
-        """Yield the outcome of each property as soon as it is certain.
+        """Attempt each property without lemmas, unless that is among the earlier `failures`.
 
-        A property gets no further attempt once it has used its allowance of resources, if it has
-        one, or once the `search` has violated it. The `others` only serve as lemmas.
+        A property gets no further attempt once it has used its allowance of resources, or the run
+        its budget. One without an allowance has neither limit. The `others` only serve as lemmas.
         """
-        self._allowances, self._effort = allowances, effort
+        failures = failures or {}
+        self._allowances = allowances
+        self._effort = Effort.NO_LEMMAS
         self._goals, self._spare = set(properties), list(others)
-        self._open = {prop: Outcome() for prop in properties}
+        self._open = {prop: replace(failures.get(prop, Outcome())) for prop in properties}
+        with self._budget.apart():
+            yield from self._round(self._alone, [x for x in properties if x not in failures])
+
+    def finish(self, effort: Effort, search: ConcurrentSearch | None = None) -> Outcomes:
+        """Yield the outcome of each property that `begin` has left open, once it is certain.
+
+        A property that the `search` has violated gets no further attempt.
+        """
+        self._effort = effort
         for prop, outcome in self._stages(search):
             if prop in self._goals:
                 yield prop, outcome
 
     def _stages(self, search: ConcurrentSearch | None) -> Outcomes:
         """Apply ever costlier methods, for as long as a goal is open."""
-        yield from self._round(self._alone, self._hopeful())
+        if self._effort >= Effort.CHEAP_FACTS and self._explains:  # A policy has no own tables.
+            yield from self._with_own_lemmas()
         yield from self._with_shared_lemmas(search)
         if self._effort == Effort.FULL and self._explains:  # A policy needs no counter.
             yield from self._with_stored_counters(search)
@@ -155,16 +180,54 @@ class Prover:
             self._helped.clear()
             yield from self._with_shared_lemmas(None)  # Relations among so many cost minutes.
             yield from self._round(self._search, self._pursued())
+        self._over_budget.update(filter(self._lacks_budget, self._hopeful()))
         if self._effort == Effort.FULL:
-            goals = [prop for prop in self._hopeful() if prop in self._goals]
-            explained = [prop for prop in goals if self._allowances.get(prop) != ONE_ATTEMPT]
-            yield from self._round(self._with_suggestion, explained)
-            yield from self._round(self._with_example, explained)
+            yield from self._with_hints()
         for prop, outcome in self._open.items():
+            is_over_budget = prop in self._over_budget
             is_cut_off = self._effort == Effort.FULL and self._has_wider_cone(prop)
-            if outcome.obstacle and (self._is_exhausted(prop) or is_cut_off):
-                outcome.obstacle = replace(outcome.obstacle, is_cut_short=True)
+            if outcome.obstacle and (self._is_exhausted(prop) or is_cut_off or is_over_budget):
+                outcome.obstacle = replace(
+                    outcome.obstacle, is_cut_short=True, is_over_budget=is_over_budget
+                )
             yield prop, outcome
+
+    def _with_own_lemmas(self) -> Outcomes:
+        """Use only lemmas about the tables of a rule. In a large program, they cost far less."""
+        yield from self._round(self._with_neighbours, self._pursued())
+        goals = [prop for prop in self._pursued() if prop in self._goals]
+        for cone in dict.fromkeys(self._lemmas.own_cone(prop.tables) for prop in goals):
+            with self._for_lemmas(cone):
+                self._lemmas.establish_own(cone, self._new_solver)
+        yield from self._round(self._locally, [x for x in goals if x in self._pursued()])
+
+    def _locally(self, prop: Property, solver: Solver) -> Outcome:
+        """Attempt a property with small queries, which leave its allowance to the later stages."""
+        cone = self._lemmas.own_cone(prop.tables)
+        rules = (fact for fact in self._helpers(prop) if fact.is_given)
+        helpers = [fact for fact in rules if fact.tables <= cone and _is_plain(fact)]
+        return self._with_cheap(_stand_in(prop), helpers, solver, is_local=True)
+
+    @contextmanager
+    def _for_lemmas(self, cone: Collection[str]) -> Iterator[None]:
+        """Limit the work on shared lemmas, so that some budget is left for using them."""
+        users = [x for x in self._pursued() if not set(self._cone(x)).isdisjoint(cone)]
+        is_free = any(prop not in self._allowances for prop in users)
+        with self._budget.apart(math.inf if is_free else self._budget.left * LEMMAS_SHARE):
+            yield
+            cost, is_cut = 0 if is_free else self._budget.spent, not self._budget.left
+        self._budget.spent += cost
+        if is_cut:
+            self._over_budget.update(users)
+
+    def _with_hints(self) -> Outcomes:
+        """Explain the required proofs that have failed, and the first few others."""
+        goals = [prop for prop in self._hopeful() if prop in self._goals]
+        optional = [x for x in goals if self._allowances.get(x, ONE_ATTEMPT) != ONE_ATTEMPT]
+        explained = [x for x in goals if x not in self._allowances or x in optional[:HINTS]]
+        yield from self._round(self._with_suggestion, explained)
+        with self._budget.apart():  # An example has limits of its own.
+            yield from self._round(self._with_example, explained)
 
     def _with_shared_lemmas(self, search: ConcurrentSearch | None) -> Outcomes:
         if self._effort >= Effort.CHEAP_FACTS and self._pursued():
@@ -172,7 +235,8 @@ class Prover:
                 yield from self._round(self._alone, helpers)
             yield from self._round(self._with_neighbours, self._pursued())
         if self._effort >= Effort.CHEAP_FACTS and (cones := self._open_cones()):
-            self._lemmas.establish(cones, self._new_solver)
+            with self._for_lemmas(frozenset().union(*cones)):
+                self._lemmas.establish(cones, self._new_solver)
             self._unique = list(unique_facts(self._context, frozenset().union(*cones)))
             yield from self._round(self._with_neighbours, self._pursued())
             yield from self._round(self._with_lemmas, self._pursued())
@@ -180,11 +244,19 @@ class Prover:
             yield from self._with_relations(search)
 
     def _is_exhausted(self, prop: Property) -> bool:
-        """Return whether a property has used its allowance, and no required proof waits for it."""
-        if not self._spent[prop] or self._spent[prop] <= self._allowances.get(prop, math.inf):
-            return False
+        """Return whether a property has used its allowance or the budget, and is not needed."""
+        return not (self._has_allowance(prop) and self._budget.left) and not self._is_needed(prop)
+
+    def _lacks_budget(self, prop: Property) -> bool:
+        return self._has_allowance(prop) and self._is_exhausted(prop)
+
+    def _has_allowance(self, prop: Property) -> bool:
+        return not self._spent[prop] or self._spent[prop] <= self._allowances.get(prop, math.inf)
+
+    def _is_needed(self, prop: Property) -> bool:
+        """Return whether a required proof may wait for a property, or is its own."""
         required = (goal for goal in self._hopeful() if goal not in self._allowances)
-        return not any(self._may_need(goal, prop) for goal in required)
+        return any(goal is prop or self._may_need(goal, prop) for goal in required)
 
     def _may_need(self, goal: Property, other: Property) -> bool:
         """Return whether `other` is about a table of `goal`, or only about those in its cone."""
@@ -226,35 +298,57 @@ class Prover:
         goals = [prop for prop in affordable if prop in (self._widened or self._goals)]
         return [x for x in affordable if x in goals or any(self._may_need(y, x) for y in goals)]
 
-    def _round(
-        self, method: Callable[[Property, Solver], Outcome], tasks: Sequence[Property]
-    ) -> Outcomes:
-        """Apply a method to some open properties. None of them sees the results of the others."""
-        cache = self._new_solver if isinstance(self._new_solver, ReplyCache) else None
-        replies = cache.used if cache else {}
+    def _round(self, method: Method, tasks: Sequence[Property]) -> Outcomes:
+        """Apply a method to some open properties. None of them sees the results of the others.
 
-        def work(prop: Property) -> Outcome:
-            known = len(replies)
-            outcome = method(prop, self._new_solver())
-            new_replies = dict(islice(replies.items(), known, None))
-            return replace(outcome, spent=self._spent[prop], replies=new_replies)
-
-        outcomes = {}
-        results: Outcomes = ((prop, work(prop)) for prop in tasks)
-        if len(self._duties) >= PARALLEL_DUTIES and (cache or self._new_solver is Solver):
-            results = in_parallel(work, tasks, Outcome(Obstacle("limit", CRASHED)))
-        for prop, outcome in results:
-            outcomes[prop], self._spent[prop] = outcome, outcome.spent
-            replies.update(outcome.replies)
-            if outcome.obstacle is None:
-                outcome.used = self._with_premises(outcome.used)
-                yield prop, outcome
+        Each gets an equal share of the budget. Those that need more get what the others leave.
+        """
+        outcomes: dict[Property, Outcome] = {}
+        waiting = list(tasks)
+        while waiting:
+            spent = {prop: self._spent[prop] for prop in waiting}
+            for prop, outcome in self._attempts(method, waiting):
+                outcomes[prop] = outcome
+                if outcome.obstacle is None:
+                    with self._budget.apart():
+                        outcome.used = self._with_premises(outcome.used)
+                    yield prop, outcome
+            cut = [x for x in waiting if outcomes[x].obstacle and outcomes[x].is_over_budget]
+            if len(cut) == len(waiting):
+                self._over_budget.update(cut)
+                cut = []
+            self._budget.spent += sum(outcomes[x].cost for x in waiting if x not in cut)
+            for prop in waiting:
+                self._spent[prop] = spent[prop] if prop in cut else outcomes[prop].spent
+            if cut and self._cache:
+                self._cache.reuse_replies()
+            waiting = cut
         for prop in tasks:
             if outcomes[prop].obstacle is None:
                 self.proved[prop.number] = outcomes[prop].used
                 del self._open[prop]
             elif not (outcomes[prop].is_limited and self._open[prop].obstacle):
                 self._open[prop] = outcomes[prop]
+
+    def _attempts(self, method: Method, tasks: Sequence[Property]) -> Outcomes:
+        """Yield the outcome of each task as it ends, on several cores if that saves time."""
+        replies = self._cache.used if self._cache else {}
+        share = self._budget.left / len(tasks)
+
+        def work(prop: Property) -> Outcome:
+            known, is_free = len(replies), share == math.inf or self._is_needed(prop)
+            with self._budget.apart(math.inf if is_free else share):
+                outcome = method(prop, self._new_solver())
+                cost, is_cut = 0 if is_free else self._budget.spent, not self._budget.left
+            outcome = replace(outcome, spent=self._spent[prop], cost=cost, is_over_budget=is_cut)
+            return replace(outcome, replies=dict(islice(replies.items(), known, None)))
+
+        results: Outcomes = ((prop, work(prop)) for prop in tasks)
+        if len(self._duties) >= PARALLEL_DUTIES and (self._cache or self._new_solver is Solver):
+            results = in_parallel(work, tasks, Outcome(Obstacle("limit", CRASHED)))
+        for prop, outcome in results:
+            replies.update(outcome.replies)
+            yield prop, outcome
 
     def _alone(self, prop: Property, solver: Solver) -> Outcome:
         return self._attempt(prop, [], solver)
@@ -276,7 +370,12 @@ class Prover:
         return self._attempt(prop, [*neighbours, *lemmas], solver)
 
     def _attempt(
-        self, prop: Property, others: Sequence[Fact], solver: Solver, waived: Collection[str] = ()
+        self,
+        prop: Property,
+        others: Sequence[Fact],
+        solver: Solver,
+        waived: Collection[str] = (),
+        is_local: bool = False,
     ) -> Outcome:
         """Prove a property by induction, together with as many of the other facts as hold."""
         facts, outcome = [replace(_fact(prop), waived=frozenset(waived)), *others], Outcome()
@@ -292,7 +391,7 @@ class Prover:
             return Outcome(Obstacle("limit", "its budget is used up", prop.span))
         before = solver.spent
         try:
-            induction = Induction(solver, self._duties_for(prop), facts, self._tables)
+            induction = Induction(solver, self._duties_for(prop), facts, self._tables, is_local)
             if induction.proves(refuted):
                 return Outcome(used=self._support(induction, facts))
         except FAILURES as error:
@@ -311,7 +410,8 @@ class Prover:
         rules = (self.proved.get(x.rule, ()) for x in facts if x.is_given and x.rule is not None)
         uses_checks = any(fact.is_rejected for some in (facts, *rules) for fact in some)
         is_minimal = self._minimizes or uses_checks or any(fact.pairable for fact in facts)
-        lemmas = induction.support() if is_minimal else induction.candidates.lemmas()
+        with self._budget.apart():  # A report that lists lemmas must have the same verdicts.
+            lemmas = induction.support() if is_minimal else induction.candidates.lemmas()
         return [_joined(facts, lemma) for lemma in lemmas]
 
     def _duties_for(self, prop: Property) -> list[Duty]:
@@ -329,11 +429,10 @@ class Prover:
 
     def holds(self, facts: Sequence[Fact]) -> bool:
         """Return whether the first fact is proved never to hold, given only the others."""
-        try:
+        with suppress(*FAILURES), self._budget.apart():
             induction = Induction(self._new_solver(), self._duties, facts, self._tables)
             return induction.proves(lambda *_: None)
-        except FAILURES:
-            return False
+        return False
 
     def _cone(self, prop: Property, depth: int = WIDE_CONE_TABLES) -> list[str]:
         limit = WIDE_CONE_TABLES if prop in self._widened else CONE_TABLES
@@ -369,7 +468,8 @@ class Prover:
 
     def _with_guesses(self, guesses: Sequence[Fact], cone: Collection[str]) -> Outcomes:
         """Attempt each open property again if some of the guesses become lemmas that concern it."""
-        lemmas = self._lemmas.add(guesses, cone, self._new_solver) if guesses else []
+        with self._for_lemmas(cone):
+            lemmas = self._lemmas.add(guesses, cone, self._new_solver) if guesses else []
         homes = {lemma.home for lemma in lemmas}
         tasks = [prop for prop in self._pursued() if not homes.isdisjoint(self._cone(prop, 1))]
         for prop in tasks:
@@ -379,11 +479,17 @@ class Prover:
     def _with_lemmas(self, prop: Property, solver: Solver) -> Outcome:
         return self._with_cheap(prop, [], solver)
 
-    def _given(self, one: Property) -> list[Fact]:
+    def _given(self, one: Property, is_local: bool = False) -> list[Fact]:
+        lemmas = self._lemmas.proved.values()
+        if is_local:  # The invariant of a loop also reads the tables that select its items.
+            own = self._lemmas.own_cone(one.tables)
+            return [x for x in lemmas if (x.tables & one.tables if x.loop else x.tables <= own)]
         cone = set(self._cone(one))
-        return [fact for fact in self._lemmas.proved.values() if fact.tables <= cone]
+        return [fact for fact in lemmas if fact.tables <= cone]
 
-    def _with_cheap(self, one: Property, others: Sequence[Fact], solver: Solver) -> Outcome:
+    def _with_cheap(
+        self, one: Property, others: Sequence[Fact], solver: Solver, is_local: bool = False
+    ) -> Outcome:
         """Use the cheap facts and loop invariants. The property need not hold inside each loop."""
         own = _fact(one)
         writers = [x for x in self._steps if x.may_write(own.tables)]
@@ -394,16 +500,18 @@ class Prover:
             *tally_facts(self._context.types, own, writers),
             *(x for x in self._lemmas.refuted.values() if x.loop in loops and not x.home),
         ]
-        facts, waived = [*others, *guesses, *self._given(one)], list[str]()
-        latest = self._attempt(one, facts, solver)
+        given = self._given(one, is_local)
+        facts, waived = [*others, *guesses, *given], list[str]()
+        latest = self._attempt(one, facts, solver, (), is_local)
         while latest.loop and any(
             x.loop == latest.loop and x.tables & own.tables for x in latest.used
         ):
             waived.append(latest.loop)
-            latest = self._attempt(one, facts, solver, waived)
-        plain = [x for x in self._given(one) if _is_plain(x)]
+            latest = self._attempt(one, facts, solver, waived, is_local)
+        plain = [x for x in given if _is_plain(x)]
         if latest.is_limited and len(others) + len(plain) < len(facts):
-            return self._attempt(one, [*others, *plain], solver)  # Its queries are much smaller.
+            # Its queries are much smaller.
+            return self._attempt(one, [*others, *plain], solver, (), is_local)
         return latest
 
     def _with_premises(self, used: list[Fact]) -> list[Fact]:
@@ -491,7 +599,9 @@ class Prover:
             tasks = [prop for prop in self._counter_tasks() if not tables.isdisjoint(prop.tables)]
 
     def _counter_tasks(self) -> list[Property]:
-        goals = (prop for prop in self._goals if self._allowances.get(prop) != ONE_ATTEMPT)
+        goals = (
+            x for x in self._goals if self._budget.left and self._allowances.get(x) != ONE_ATTEMPT
+        )
         wanted = {*goals, *self._pursued()}
         rules = (prop for prop in self._hopeful() if prop in wanted and not prop.is_reference)
         return [prop for prop in rules if prop.name not in self._rejecting]
@@ -619,6 +729,8 @@ class Prover:
         # A rule holds between transactions, and need not hold inside a loop.
         loops = frozenset(head.name for step in self._steps for head in step.run.now.loops)
         for other in (x for x in unproved if not x.tables.isdisjoint(fields)):
+            if prop in self._over_budget:
+                break
             spent = self._spent[prop]
             premise = replace(_fact(other), is_given=True, waived=loops)
             outcome = self._with_cheap(prop, [*known, premise], solver)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
+from typing import NamedTuple
 
 from somart.core.model.step_labels import labelled
 
@@ -24,12 +25,22 @@ from ..smt.solver import Solver
 from ..symbolic import assumptions
 from .confluence import Merges
 from .program_model import LOCAL, ProgramModel
-from .prover import Effort, Outcome, Prover
+from .prover import Effort, Outcome, Outcomes, Prover
 from .vacuity import vacuity
 
 
+class _Level(NamedTuple):
+    """The properties of one consistency level. Those in `weak` have yet to survive merges."""
+
+    name: str | None
+    goals: list[Property]
+    others: list[Property]
+    prover: Prover
+    weak: dict[frozenset[str], list[Property]]
+
+
 class Verdicts:
-    """The proofs of one program. See `Prover.prove` for the `allowances`.
+    """The proofs of one program. See `Prover.begin` for the `allowances`.
 
     Unless it `lists_lemmas`, a proof says only that it exists, and no certificate can use it.
     """
@@ -47,6 +58,7 @@ class Verdicts:
         self._model = model
         self._tables = model.context.tables
         self._new_solver = new_solver
+        self._levels: list[_Level] = []
         self._not_confluent: set[str] = set()
         """The cells that have a property which is not proved to survive concurrent writers."""
 
@@ -54,10 +66,8 @@ class Verdicts:
     def _merges(self) -> Merges:
         return Merges(self._model.context, self._model.steps)
 
-    def proofs(
-        self, search: ConcurrentSearch | None = None, skipped: Collection[Property] = ()
-    ) -> Iterator[Proof]:
-        """Yield the results in the order of their decision. The `skipped` only serve as lemmas."""
+    def begin(self, skipped: Collection[Property] = ()) -> Iterator[Proof]:
+        """Yield the results that need no lemmas. The `skipped` properties only serve as lemmas."""
         groups: dict[str | None, list[Property]] = {}
         for claim in self._model.properties:
             levels = set(map(self._model.level_of, self._read_by(claim)))
@@ -66,10 +76,20 @@ class Verdicts:
             elif claim not in skipped:
                 yield Proof(claim.kind, claim.name, _why_unmodelled(claim))
         self._not_confluent.update(x.cell.name for prop in skipped for x in self._read_by(prop))
-        for level, properties in groups.items():
+        for name, properties in groups.items():
             goals = [prop for prop in properties if prop not in skipped]
             others = [prop for prop in properties if prop in skipped]
-            yield from self._of_level(level, goals, others, search)
+            level = _Level(name, goals, others, self._prover(self._model.lemmas(name)), {})
+            self._levels.append(level)
+            yield from self._results(level, level.prover.begin(goals, self._allowances, others))
+
+    def finish(self, search: ConcurrentSearch | None = None) -> Iterator[Proof]:
+        """Yield the other results, in the order of their decision."""
+        for level in self._levels:
+            yield from self._results(level, level.prover.finish(self._effort, search))
+            failed = {prop.number for prop in level.goals} - level.prover.proved.keys()
+            self._model.lemmas(level.name).rules = RuleResults(level.prover.proved, failed)
+            yield from self._under_concurrent_writes(level)
 
     def _prover(self, lemmas: Lemmas) -> Prover:
         return Prover(self._model.context, self._new_solver, lemmas, minimizes=self._lists_lemmas)
@@ -77,35 +97,27 @@ class Verdicts:
     def _merged_prover(self, names: Collection[str]) -> Prover:
         return self._prover(Lemmas(self._model.context, self._merged_duties, names))
 
-    def _of_level(
-        self,
-        level: str | None,
-        properties: list[Property],
-        others: list[Property],
-        search: ConcurrentSearch | None,
-    ) -> Iterator[Proof]:
-        lemmas = self._model.lemmas(level)
-        serial = self._prover(lemmas)
-        weak: dict[frozenset[str], list[Property]] = {}
-        results = serial.prove(properties, self._effort, self._allowances, search, others)
-        for decided, outcome in results:
+    def _results(self, level: _Level, outcomes: Outcomes) -> Iterator[Proof]:
+        for decided, outcome in outcomes:
             if outcome.obstacle is not None:
                 yield Proof(decided.kind, decided.name, outcome.obstacle)
-            elif level in (None, "strong"):
-                confluent = None if level is None else self._is_confluent(decided, outcome)
-                yield self._proof(decided, outcome, serial, confluent)
+            elif level.name in (None, "strong"):
+                confluent = None if level.name is None else self._is_confluent(decided, outcome)
+                yield self._proof(decided, outcome, level.prover, confluent)
             else:
-                weak.setdefault(self._mergeable(decided), []).append(decided)
-        failed = {prop.number for prop in properties} - serial.proved.keys()
-        lemmas.rules = RuleResults(serial.proved, failed)
-        message = f"it holds on one node, but may not survive concurrent writes under `{level}`"
-        for names, group in weak.items():
+                level.weak.setdefault(self._mergeable(decided), []).append(decided)
+
+    def _under_concurrent_writes(self, level: _Level) -> Iterator[Proof]:
+        """Yield the results for the properties of a weak level that hold on one node."""
+        message = (
+            f"it holds on one node, but may not survive concurrent writes under `{level.name}`"
+        )
+        for names, group in level.weak.items():
             merged = self._merged_prover(names)
-            ordered = [decided for decided in properties if decided in group and names]
-            helpers = [
-                other for other in others if other.tables and self._mergeable(other) == names
-            ]
-            outcomes = dict(merged.prove(ordered, self._effort, self._allowances, None, helpers))
+            ordered = [decided for decided in level.goals if decided in group and names]
+            helpers = [x for x in level.others if x.tables and self._mergeable(x) == names]
+            outcomes = dict(merged.begin(ordered, self._allowances, helpers))
+            outcomes.update(merged.finish(self._effort))
             for decided in group:
                 if names and outcomes[decided].obstacle is None:
                     yield self._proof(decided, outcomes[decided], merged, True)

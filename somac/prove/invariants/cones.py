@@ -26,6 +26,8 @@ class Cones:
         self._stored = [{x.table.name for x in step.run.now.writes if x.value} for step in steps]
         self._deleted = [_deleted_by(step) for step in steps]
         self._bookkeeping = {x.name for x in context.tables if x.kind in ("ids", "jobs", "pending")}
+        slots = (table for table in context.tables if table.kind == "slot")
+        self._ids = {slot.name: context.tables.of("ids", slot.cell).name for slot in slots}
 
     def whole(self, tables: Iterable[str]) -> list[str]:
         """Return these tables and all that can influence them, nearest first."""
@@ -33,6 +35,14 @@ class Cones:
         while len(wider := cone | self._read_by(self._writers_of(cone))) > len(cone):
             cone = wider
         return list(cone)
+
+    def own(self, tables: Iterable[str]) -> list[str]:
+        """Return these tables, with the jobs that store rows in them and their cells' ids."""
+        cone = dict.fromkeys(tables)
+        storing = [x for x in sorted(self._writers_of(cone)) if self._stored[x] & cone.keys()]
+        ids = [self._ids[name] for name in cone if self._ids.get(name) in self._writers]
+        jobs = [name for x in storing for name in sorted(self._deleted[x] & self._bookkeeping)]
+        return list(dict.fromkeys((*cone, *ids, *jobs)))
 
     def near(
         self, tables: Iterable[str], depth: int = WIDE_CONE_TABLES, limit: int = CONE_TABLES

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import cycle
 
+from ..budget import OutOfBudget
 from ..limits import SEARCH_RESOURCES, STATE_FACT_RESOURCES, STEP_RESOURCES
 from ..memory_model.tables import Table
 from ..smt.solver import Solver, SolverError
@@ -25,7 +26,7 @@ class OutOfResources(Exception):
         super().__init__(f"the solver reached its resource limit at `{step.name}`")
 
 
-FAILURES = (OutOfResources, SolverError, RecursionError)
+FAILURES = (OutOfResources, OutOfBudget, SolverError, RecursionError)
 """What ends an attempt without a result."""
 
 
@@ -102,10 +103,11 @@ class Induction:
         duties: Iterable[Duty],
         facts: Sequence[Fact],
         tables: Mapping[str, Table],
+        is_local: bool = False,
     ) -> None:
         self._solver, self._facts = solver, facts
         queries = (
-            (step, InductionQuery(obligation, facts, tables, step.is_transaction))
+            (step, InductionQuery(obligation, facts, tables, step.is_transaction, is_local))
             for step, obligation in _concerning(duties, facts)
         )
         self._steps = {query: step for step, query in queries if query.changed}
@@ -129,12 +131,17 @@ class Induction:
         return True
 
     def survivors(self) -> list[Fact]:
-        """Return the facts that never hold. A limit costs only those that its step may change."""
+        """Return the facts that never hold. A limit costs only those that its step may change.
+
+        Raises OutOfBudget.
+        """
         for query in self._until_stable():
             try:
                 self._filter(query, needs_goal=False)
             except FAILURES:
                 self.candidates.refute(query.changed, query.concerned)
+        for query in self._steps:
+            query.release()
         return [self._facts[at] for at in bits(self.candidates.never)]
 
     def _until_stable(self) -> Iterator[InductionQuery]:
@@ -145,6 +152,8 @@ class Induction:
             dropped = set(assumed.get(query, ())).difference(lemmas)
             quiet += 1
             if query not in assumed or _having(dropped, self._checked.get(query, -1)):
+                if not self._solver.budget.left:
+                    raise OutOfBudget
                 assumed[query] = lemmas
                 yield query
                 lemmas = self.candidates.lemmas()

@@ -11,8 +11,8 @@ from ..memory_model.context import Context
 from ..smt.solver import Solver
 from ..symbolic.steps import Step
 from .cones import Cones, merged
-from .induction import Duty, Induction
-from .loop_facts import across_loops, loop_facts
+from .induction import FAILURES, Duty, Induction
+from .loop_facts import across_loops, loop_facts, visit_facts
 from .queries import Fact, Statement
 from .row_facts import row_facts
 from .workflow_facts import workflow_facts
@@ -63,9 +63,24 @@ class Lemmas:
         """Guess the cheap facts about each cone of tables, and try those that are new."""
         for names in merged(cones):
             # The properties are then attempted without them.
-            with suppress(RecursionError):
+            with suppress(*FAILURES):
                 self._filter(self._untried(self._cheap_guesses(names), names), names, new_solver)
                 self._established.append(names)
+
+    def own_cone(self, tables: Iterable[str]) -> frozenset[str]:
+        """Return these tables with the usable ones that only keep their books."""
+        return frozenset(name for name in self._cones.own(tables) if name in self.usable)
+
+    def establish_own(self, names: frozenset[str], new_solver: NewSolver) -> None:
+        """Try the guesses that need no other tables. A wider cone tries the refuted ones again."""
+        writers = _writers(self.steps, names)
+        rows = (x for x in row_facts(self._context, self.steps, names) if x.scope == "states")
+        guesses = [variant for guess in rows for variant in across_loops(guess, writers)]
+        guesses += visit_facts(self._context.types, writers, names)
+        refuted = dict(self.refuted)
+        with suppress(*FAILURES):
+            self._filter(guesses, names, new_solver, is_local=True)
+        self.refuted = {key: fact for key, fact in refuted.items() if key not in self.proved}
 
     def _cheap_guesses(self, names: Collection[str]) -> list[Fact]:
         guesses = row_facts(self._context, self.steps, names)
@@ -97,7 +112,7 @@ class Lemmas:
         try:
             variants = [variant for guess in guesses for variant in across_loops(guess, writers)]
             return self._filter([*variants, *retried], cone, new_solver)
-        except RecursionError:
+        except FAILURES:
             return []
 
     def _within(self, facts: Iterable[Fact], cone: Collection[str]) -> list[Fact]:
@@ -107,14 +122,19 @@ class Lemmas:
         return [x for x in facts if (x.loop in loops if x.loop else x.tables <= names)]
 
     def _filter(
-        self, guesses: Iterable[Fact], cone: Collection[str], new_solver: NewSolver
+        self,
+        guesses: Iterable[Fact],
+        cone: Collection[str],
+        new_solver: NewSolver,
+        is_local: bool = False,
     ) -> list[Fact]:
         """Record which guesses hold, given what is proved about their cone, and return those."""
         new = {fact.statement: fact for fact in guesses if fact.statement not in self.proved}
         if not new:
             return []
         facts = [*new.values(), *self._within(self.proved.values(), cone)]
-        induction = Induction(new_solver(), self.duties, facts, self._context.tables.by_name)
+        tables = self._context.tables.by_name
+        induction = Induction(new_solver(), self.duties, facts, tables, is_local)
         survivors = [replace(x, is_given=True) for x in induction.survivors() if not x.is_given]
         self.refuted |= new
         for fact in survivors:
@@ -157,7 +177,7 @@ class LemmasWithCopies(Lemmas):
         self.proved = {key: self._outside_loops(x) for key, x in self._original.proved.items()}
         if not self._loops:
             return
-        with suppress(RecursionError):
+        with suppress(*FAILURES):
             for fact in self._loop_invariants(new_solver):
                 self.proved[fact.statement] = replace(fact, is_given=True)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations, islice, product
 
@@ -28,6 +28,13 @@ def loop_facts(types: RowTypes, steps: Sequence[Step]) -> Iterator[Fact]:
             rows = (term for table in head.tables for term in _of_visits(types, head, table))
             guesses = filter(head.is_about_head, (*_of_numbers(head, step), *rows))
             yield from _facts(head, (*head.guesses, *guesses))
+
+
+def visit_facts(types: RowTypes, steps: Sequence[Step], names: Collection[str]) -> Iterator[Fact]:
+    """Yield only the guesses about the rows of these tables that loops visit."""
+    for head in (head for step in steps for head in step.run.now.loops):
+        for table in (table for table in head.tables if table.name in names):
+            yield from _facts(head, filter(head.is_about_head, _of_visits(types, head, table)))
 
 
 def exit_facts(fact: Fact, steps: Sequence[Step]) -> Iterator[Fact]:

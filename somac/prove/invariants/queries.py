@@ -29,6 +29,8 @@ GOAL = t.apply(Symbol("input", "_id"), "String")
 """The key at which the invariant is checked."""
 Statement = tuple[Term, str]
 """What identifies a fact: its term and its loop."""
+Versions = frozenset[tuple[str, str]]
+"""Tables, each with the version of its columns."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -151,7 +153,8 @@ class GroundQuery:
 class InductionQuery:
     """An obligation for some facts. `changed` are those that the step may change.
 
-    `ground` is about the `live` facts.
+    `ground` is about the `live` facts. If it `is_local`, it assumes them only for the versions of
+    tables that the goal reads, and leaves out the earlier loops of a long step.
     """
 
     def __init__(
@@ -160,8 +163,11 @@ class InductionQuery:
         facts: Sequence[Fact],
         tables: Mapping[str, Table],
         is_transaction: bool,
+        is_local: bool = False,
     ) -> None:
+        self._is_local = is_local
         self._points, self._goal = obligation.assumed, obligation.goal
+        self._on_path = obligation.on_path
         self._facts, self._tables, self.loop = facts, tables, obligation.goal.loop
         self.is_for_other_process = self._goal.tables is not None and not self.loop
         loops = {"", self.loop, *(point.loop for point in self._points)}
@@ -191,11 +197,15 @@ class InductionQuery:
         return mask_of(at for at, fact in enumerate(self._facts) if fact.concerns(point))
 
     @cached_property
+    def _concerned_before(self) -> list[int]:
+        return [self._concerned(point) for point in self._points]
+
+    @cached_property
     def _before(self) -> list[dict[int, Term]]:
         """The facts that may be assumed at each earlier checkpoint."""
         return [
-            {at: self._facts[at].at(point) for at in bits(self._with_pairs(self._concerned(point)))}
-            for point in self._points
+            {at: self._on_path(self._facts[at].at(point)) for at in bits(self._with_pairs(mask))}
+            for point, mask in zip(self._points, self._concerned_before, strict=True)
         ]
 
     @cached_property
@@ -209,13 +219,18 @@ class InductionQuery:
         terms = [point.condition for point in (*self._points, self._goal)]
         terms += (term for facts in (*self._before, self.after) for term in facts.values())
         declared = [x.digest for x in self._facts], _table_digests(terms, self._tables)
-        return digest_of(formulas, declared, self.changed, self._rejected)
+        own = term_digest(self._goal.path), self._is_local
+        return digest_of(formulas, declared, self.changed, self._rejected, own)
 
     def restrict(self, live: int) -> None:
         """Make `ground` cover at least these facts. It is rebuilt if it has many more."""
         live &= self._reached
         if self.live is None or 3 * live.bit_count() < 2 * self.live.bit_count():
             self.live, self._ground = live, None
+
+    def release(self) -> None:
+        """Free `ground`, which is large and is rarely needed again."""
+        self._ground = None
 
     @property
     def ground(self) -> GroundQuery:
@@ -224,20 +239,23 @@ class InductionQuery:
         return self._ground
 
     def _build(self, live: int) -> GroundQuery:
-        goal = _at({at: self.after[at] for at in bits(self._with_pairs(self.changed & live))}, GOAL)
-        conditions = [point.condition for point in self._points]
-        touched = [*goal.values(), self._goal.condition]
+        changed = bits(self._with_pairs(self.changed & live))
+        goal = _at({at: self._on_path(self.after[at]) for at in changed}, GOAL)
+        conditions = [self._on_path(point.condition) for point in self._points]
+        reaches = t.and_(self._goal.path, self._on_path(self._goal.condition))
+        touched = [*goal.values(), reaches]
         of_properties = [term for at, term in goal.items() if self._facts[at].rule is not None]
-        uses = _uses([self._goal.condition, *conditions, *goal.values()])
+        near = _versions(goal.values()) if self._is_local else None
+        uses = _uses([reaches, *conditions, *goal.values()], near)
         wanted = _uses(of_properties)
         keys = [key for key in uses if key in wanted or not _follows_goal(key)]
         general = [self._facts[at].term for at in bits(live) if not self._facts[at].home]
         read = _fields([*touched, *conditions, *general])
         used = mask_of(at for at in bits(live) if _overlaps(self._facts[at].fields, read))
-        rows = self._rows(used, {key: uses[key] for key in islice(keys, INSTANCES)})
+        rows = self._rows(used, {key: uses[key] for key in islice(keys, INSTANCES)}, near)
         sums = Sums(touched, [term for _, terms in rows for term in terms.values()])
         goal = {at: sums.ground(term) for at, term in goal.items()}
-        required = [sums.ground(self._goal.condition)]
+        required = [] if self._is_local else [sums.ground(reaches)]
         required += (t.not_(term) for at, term in goal.items() if self._rejected >> at & 1)
         in_goal = sums.count
         for _, terms in rows[: len(self._points)]:  # Only the sums at `GOAL` get witnesses.
@@ -246,13 +264,15 @@ class InductionQuery:
         required += sums.comparisons(in_goal)
         counters = [at for at in bits(used) if self._facts[at].is_counter]
         required += sums.signs(row[at] for _, row in rows for at in counters if at in row)
-        uses = _uses(required)
-        rows += self._rows(used, {key: uses[key] for key in sums.witnesses if key in uses})
+        uses = _uses(required, near)
+        if self._is_local:  # Its sums come last, so that they get no witnesses.
+            required.append(sums.ground(reaches))
+        rows += self._rows(used, {key: uses[key] for key in sums.witnesses if key in uses}, near)
         of_rows = mask_of(
             at for at in bits(used) if self._facts[at].home and not self._facts[at].term.height
         )
         referred = (x for x in uses if not set(sums.witnesses).isdisjoint(t.subterms(x.args)))
-        rows += self._rows(of_rows, {key: uses[key] for key in islice(referred, INSTANCES)})
+        rows += self._rows(of_rows, {key: uses[key] for key in islice(referred, INSTANCES)}, near)
         rows = [(point, {at: sums.ground(one) for at, one in row.items()}) for point, row in rows]
         conditions = [sums.ground(condition) for condition in conditions]
         required += sums.bounds()
@@ -262,17 +282,27 @@ class InductionQuery:
         for term in required:
             script.require(term)
 
-        def instance(condition: Term, point: Checkpoint, terms: dict[int, Term]) -> Instance:
+        def instance(condition: Term, concerned: int, terms: dict[int, Term]) -> Instance:
             names = {at: script.name(term) for at, term in terms.items()}
-            return Instance(script.name(condition), self._concerned(point), names)
+            return Instance(script.name(condition), concerned, names)
 
-        instances = [instance(conditions[at], self._points[at], terms) for at, terms in rows]
-        return GroundQuery(script, instances, instance(TRUE, self._goal, goal), goal)
+        instances = [
+            instance(conditions[at], self._concerned_before[at], terms) for at, terms in rows
+        ]
+        return GroundQuery(
+            script, instances, instance(TRUE, self._concerned(self._goal), goal), goal
+        )
 
     def _with_pairs(self, mask: int) -> int:
         return mask | self._pairable if mask & self._pairable else mask
 
-    def _rows(self, live: int, uses: dict[Term, set[str]]) -> list[tuple[int, dict[int, Term]]]:
+    @cached_property
+    def _versions_before(self) -> list[dict[int, Versions]]:
+        return [{at: _versions([term]) for at, term in terms.items()} for terms in self._before]
+
+    def _rows(
+        self, live: int, uses: dict[Term, set[str]], near: Versions | None
+    ) -> list[tuple[int, dict[int, Term]]]:
         """Return the facts to assume at each checkpoint and key, given the tables read there."""
         facts, rows = self._facts, []
         general = mask_of(at for at in bits(live) if not facts[at].home)
@@ -292,6 +322,9 @@ class InductionQuery:
                 wanted &= ~mask_of(at for at in bits(wanted) if facts[at].summed_rows - rows_at_key)
             for number, before in enumerate(self._before):
                 terms = {at: before[at] for at in bits(wanted) if at in before}
+                if near is not None:
+                    read = self._versions_before[number]
+                    terms = {at: x for at, x in terms.items() if not read[at] or read[at] & near}
                 rows.append((number, _at(terms, key)))
         return rows
 
@@ -329,19 +362,32 @@ def _matters(fact: Fact, key: Term, tables: set[str]) -> bool:
     return fact.term.height > 0 or not fact.keyed or not fact.keyed.isdisjoint(tables)
 
 
-def _uses(terms: list[Term]) -> dict[Term, set[str]]:
-    """Return the tables that are read at each key. Values that a sum looks for are keys, too."""
+def _versions(terms: Iterable[Term]) -> Versions:
+    columns = (term.data for term in t.subterms(terms) if t.has_role(term, "column"))
+    return frozenset((column.name, column.version) for column in columns)
+
+
+def _uses(terms: list[Term], near: Versions | None = None) -> dict[Term, set[str]]:
+    """Return the tables that are read at each key. Values that a sum looks for are keys, too.
+
+    With `near`, a key at which only other versions are read is left out.
+    """
     uses: dict[Term, set[str]] = {GOAL: set()}
+    far, close = set[Term](), {GOAL}
     for term in t.subterms(terms):
         if t.has_role(term, "column") and not term.args[0].free:
             uses.setdefault(term.args[0], set()).add(term.data.name)
+            if near is not None and (term.data.name, term.data.version) not in near:
+                far.add(term.args[0])
+            else:
+                close.add(term.args[0])
         elif term.op == "=" and term.free and term.args[0].sort == "String":
             uses.update({arg: set() for arg in term.args if not arg.free and arg not in uses})
     for total in filter(_is_sum_of_rows, t.subterms(terms)):
         # A write takes the old row out of a sum, even if the step has not read that row.
         for key in compared_keys(total):
             uses.setdefault(key, set()).update(t.tables_of(total))
-    return uses
+    return {key: tables for key, tables in uses.items() if key in close or key not in far}
 
 
 def _is_sum_of_rows(term: Term) -> bool:

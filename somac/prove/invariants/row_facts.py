@@ -199,6 +199,8 @@ class Flows:
                 yield from (t.and_(location.exists, case) for case in cases.values())
         for column in self._contents(table):
             yield from (t.and_(self.defined(column), x) for x in self._of_content(column))
+            if table.kind == "pending":  # A job that is alone may end the status that it expects.
+                yield t.lt(t.ONE, column)
 
     def _references_from(self, table: Table) -> list[_Reference]:
         """Return the references of a table's rows, except those by a copy of their own key."""
@@ -299,14 +301,20 @@ class Flows:
             own, others if reference.target is not reference.source else ()
         ):
             is_copy = b in self._written[a]
+            is_alike = path == other_path != (".id",) or self._is_job_copy(reference, a, b)
             theirs = t.substitute(b, KEY, reference.key)
-            if a not in inside and a.sort == b.sort and (is_copy or path == other_path != (".id",)):
+            if a not in inside and a.sort == b.sort and (is_copy or is_alike):
                 both = t.and_(
                     guard, self.defined(a), t.substitute(self.defined(b), KEY, reference.key)
                 )
                 yield t.and_(both, t.not_(t.eq(a, theirs)))
                 if is_copy and a.sort == "Int":  # It may have been drawn from a counter.
                     yield t.and_(both, t.le(theirs, a))
+
+    def _is_job_copy(self, reference: _Reference, argument: Term, field: Term) -> bool:
+        """Return whether a job gets a value that is also stored in the row that it refers to."""
+        shared = self._written[argument].keys() & self._written[field].keys()
+        return reference.source.kind == "jobs" and any(term.op != "constant" for term in shared)
 
     def _of_back_references(self, reference: _Reference) -> Iterator[Term]:
         """Guess that a row, perhaps only in some status, is the one that its target refers to."""

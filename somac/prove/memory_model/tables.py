@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain
@@ -28,6 +28,8 @@ from .type_paths import declared_name, row_type, validated_types
 from .values import ANY, UNIT, Types, Value, descend, union
 
 Kind = Literal["slot", "log", "machine", "jobs", "pending", "ids", "taken"]
+TypesByPath = Mapping[str, Mapping[Path, Types]]
+"""The types in the rows of each table."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -190,11 +192,13 @@ class RowTypes:
         self._types: dict[str, dict[Path, Types]] = {}
         self._writes: dict[object, Sequence[tuple[Table, Value]]] = {}  # by their step
         self._is_frozen = False
+        self._has_all_writes = True
         self._unfinished: set[tuple[str, Path]] = set()
         self._changed: dict[str, None] = {}
         self.read_by_steps: dict[str, list[Path]] = {}
         self._inferred: dict[str, list[Path]] = {}
         self._later_reads: dict[str, dict[Path, None]] = {}
+        self._readers: dict[str, dict[str, dict[Path, None]]] = {}
 
     def at(self, table: Table, path: Path) -> Types:
         if len(path) > PATH_DEPTH:
@@ -204,7 +208,7 @@ class RowTypes:
         if path not in known:
             # After the fixed point, a path that depends on itself can have any type.
             known[path] = ANY if self._is_frozen else ()
-            known[path] = self._written_at(table, path)
+            known[path] = self._written_at(table, path) if self._has_all_writes else ANY
         elif (table.name, path) in self._unfinished:
             self._changed[table.name] = None  # The reader keeps these types, which are too few.
         return known[path]
@@ -270,9 +274,21 @@ class RowTypes:
         self._is_frozen = True
         self._inferred = {name: list(known) for name, known in self._types.items()}
 
-    def forget_later_reads(self) -> None:
-        """Limit `paths` to those of the inference, and those that are read from now on."""
-        self._later_reads.clear()
+    def by_path(self) -> TypesByPath:
+        return {name: dict(known) for name, known in self._types.items()}
+
+    def assume(self, types: TypesByPath) -> None:
+        """Take the types from an earlier inference. Other paths can have any type."""
+        self._types = {name: dict(known) for name, known in types.items()}
+        self._has_all_writes = False
+        self.note_paths_of_steps()
+        self.freeze()
+
+    def read_as(self, reader: str, is_new: bool = False) -> None:
+        """Limit `paths` to those of the inference, and those that one reader reads."""
+        if is_new or reader not in self._readers:
+            self._readers[reader] = {}
+        self._later_reads = self._readers[reader]
 
     def note_paths_of_steps(self) -> None:
         """Record the paths so far, which do not depend on the program's rules."""

@@ -12,6 +12,7 @@ from itertools import accumulate, islice
 from typing import cast
 
 from ...verify.logic.model_cache import ModelCache
+from ..budget import WorkBudget
 from ..limits import CACHED_REPLY_BYTES
 from .digests import digest_of
 from .solver import Solver, T
@@ -26,14 +27,21 @@ The results of `Solver.recall` are stored alike, by the digest of their inputs.
 class ReplyCache:
     """Makes solvers that share the replies of `earlier` runs, and note those that they use.
 
-    Each `topic` has its own entry in the cache.
+    Each `topic` has its own entry in the cache, and its solvers share one `budget`.
     """
 
     def __init__(self, cache: ModelCache | None, topic: str) -> None:
         self._cache, self._key = cache or ModelCache(), f"the replies of the solver about {topic}"
         self.earlier: Replies = self._cache.results.get(self._key, {})
+        self._stored = self.earlier
         self.used: Replies = {}
+        self.budget = WorkBudget()
         self._saved = 0
+        self._cache.savers.append(self.save)
+
+    def reuse_replies(self) -> None:
+        """Let later solvers use the replies so far, as if an earlier run had made them."""
+        self.earlier = self.earlier | self.used
 
     def save_progress(self) -> None:
         """Save once the replies have grown by a quarter, since each save writes all of them."""
@@ -42,12 +50,13 @@ class ReplyCache:
 
     def save(self) -> None:
         """Store the replies that were used, and as many of the most recent others as fit."""
-        if self.used.keys() <= self.earlier.keys() or len(self.used) == self._saved:
+        used = dict(self.used)  # After Ctrl-C, another thread may still add to it.
+        if used.keys() <= self._stored.keys() or len(used) == self._saved:
             return
-        self._saved = len(self.used)
-        replies = self.used | self.earlier
+        self._saved = len(used)
+        replies = used | self._stored
         sizes = accumulate(len(key) + len(text) for key, (text, _) in replies.items())
-        count = max(len(self.used), sum(size <= CACHED_REPLY_BYTES for size in sizes))
+        count = max(len(used), sum(size <= CACHED_REPLY_BYTES for size in sizes))
         self._cache.store(self._key, dict(islice(replies.items(), count)))
         self._cache.flush()
 
@@ -59,14 +68,14 @@ class _CachingSolver(Solver):
     """Sends a script, and the commands after it, only once a reply is missing."""
 
     def __init__(self, cache: ReplyCache) -> None:
-        super().__init__()
+        super().__init__(cache.budget)
         self._cache, self._digest, self._unsent = cache, hashlib.sha256(), list[str]()
 
     def recall(self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
         key, before = digest_of(inputs())[:32], self.spent
         if key in self._cache.earlier:
             text, cost = self._cache.used[key] = self._cache.earlier[key]
-            self.spent += cost
+            self._charge(cost)
             return cast(T, json.loads(text))
         if (result := work()) is not None:
             self._cache.used[key] = json.dumps(result), self.spent - before

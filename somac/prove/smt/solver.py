@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from fractions import Fraction
 from typing import Any, Literal, TypeVar
 
+from ..budget import WorkBudget
 from ..limits import QUERY_RESOURCES
 from .terms import Sort, Term, is_call, number
 
@@ -118,11 +119,16 @@ class SolverError(Exception):
 class Solver:
     """One instance of z3, which is replaced after a failure."""
 
-    def __init__(self) -> None:
+    def __init__(self, budget: WorkBudget | None = None) -> None:
+        self.budget = budget or WorkBudget()
         self._context: Any = None
         self._resources = 0
         self.spent = 0
         """The resources that have been used so far."""
+
+    def _charge(self, resources: int) -> None:
+        self.spent += resources
+        self.budget.spent += resources
 
     def recall(self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
         """Return the result of `work`, which loads its own script and depends only on `inputs`.
@@ -145,7 +151,7 @@ class Solver:
             return str(z3.Z3_eval_smtlib2_string(self._context.ref(), commands))
         except z3.Z3Exception as error:
             # Any command can reach the resource limit, and the assertion stack is then undefined.
-            self.spent += QUERY_RESOURCES
+            self._charge(QUERY_RESOURCES)
             self._context, self._resources = None, 0
             raise SolverError("the solver gave up") from error
 
@@ -154,7 +160,7 @@ class Solver:
         declared = (f"(declare-const {flag} Bool)" for flag in flags)
         asserted = (f"(assert {formula})" for formula in formulas)
         text = "\n".join(("(pop 2)(push)", *script.lines, *declared, *asserted, "(push)"))
-        self.spent += len(text) // 3
+        self._charge(len(text) // 3)
         self._begin(text)
 
     def _begin(self, script: str) -> None:
@@ -168,7 +174,7 @@ class Solver:
 
     def _reply(self, command: str) -> str:
         reply, cost = self._query(command)
-        self.spent += cost
+        self._charge(cost)
         return reply
 
     def check(self, formula: str, assuming: Sequence[str] = ()) -> Outcome:

@@ -20,7 +20,7 @@ from ..memory_model.values import DECIMAL, EXACT, INT, LIST, MAP, NULL, STRING, 
 from ..smt import terms as t
 from ..smt.terms import TRUE, Term
 from . import assumptions
-from .declared_types import within_bounds
+from .declared_types import decoded, within_bounds
 from .distinct import distinct
 from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
@@ -69,6 +69,10 @@ class Builtins:
             return code.unknown_call(f"`{name}` with a computed lambda", node)
         if code.context.enforces_types and (time := time_call(self._run, name, args)):
             return time
+        declared = _decoded_type(name, written) if code.context.enforces_types else None
+        if declared and declared.name in (LIST, *code.context.program.records):
+            gap = Gap("the exact result of `from_json`", node.site)
+            return decoded(self._run, code.context.program, declared, gap)
         if name == "list" and written and is_inline_list(written[0]):
             return v.of_elements(args)
         if name in _STORING:
@@ -400,3 +404,11 @@ _PLAIN_NUMBER = r"-?[0-9]{1,30}(\.[0-9]{1,30})?"
 _STORING = frozenset({"list", "push", "with"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""
+
+
+def _decoded_type(name: str, written: Sequence[n.Expr]) -> n.TypeRef | None:
+    """Return the `T` of `from_json(text, T)`."""
+    match name, written:
+        case "from_json", [_, n.Str(type=declared)]:
+            return declared
+    return None

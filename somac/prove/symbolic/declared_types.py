@@ -11,6 +11,7 @@ from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...typecheck.model import Type
 from ..memory_model import values as v
+from ..memory_model.state import Layer
 from ..memory_model.type_paths import (
     declared_name,
     reachable_types,
@@ -33,7 +34,7 @@ from ..memory_model.values import (
 )
 from ..smt import terms as t
 from ..smt.terms import Path, Sort, Symbol, Term
-from .execution import Execution
+from .execution import Execution, Gap
 from .operators import length
 
 _OF_STATIC_KINDS: dict[str, Types] = {
@@ -52,6 +53,23 @@ def argument(program: Program, name: str, declared: n.TypeRef | None) -> Value:
     def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
         return t.apply(Symbol("input", name, path, part), sort, *at)
 
+    return _validated(program, read, declared)
+
+
+def decoded(run: Execution, program: Program, declared: n.TypeRef, gap: Gap) -> Value:
+    """Return any result of `from_json` with a type, which validates it like a request body."""
+    name, bound = run.new_name(gap), run.bound
+
+    def read(path: Path, part: str, sort: Sort, at: tuple[Term, ...]) -> Term:
+        return t.apply(Symbol("unknown", name, path, part), sort, *bound, *at)
+
+    run.may_fail(gap=gap)
+    value = _validated(program, read, declared)
+    run.assume(within_bounds(program, declared, value))
+    return value
+
+
+def _validated(program: Program, read: Layer, declared: n.TypeRef | None) -> Value:
     found = v.symbolic(
         read, partial(validated_types, program, declared), partial(declared_name, program, declared)
     )

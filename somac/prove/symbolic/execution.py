@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 from ...frontend import nodes as n
@@ -47,7 +47,7 @@ class Checkpoint:
 
     With `tables`, this concerns only the lemmas that read one of them. `origin` is the state in
     which the transaction began. In a `loop`, `rebase` turns a term about the head of that loop
-    into one about this point.
+    into one about this point. `path` is the part of `condition` that leads here.
     """
 
     condition: Term
@@ -56,6 +56,7 @@ class Checkpoint:
     origin: State = BEFORE
     loop: str = ""
     rebase: Callable[[Term], Term] | None = None
+    path: Term = TRUE
 
 
 @dataclass(frozen=True)
@@ -64,6 +65,20 @@ class Obligation:
 
     assumed: tuple[Checkpoint, ...]
     goal: Checkpoint
+
+    @cached_property
+    def on_path(self) -> Callable[[Term], Term]:
+        """A function that simplifies a term, given that the path of the goal is taken.
+
+        Inside a loop, this removes the states in which that loop is not entered. A sum over its
+        tables is then the same term as at its head, however deeply the loop is nested.
+        """
+        path = self.goal.path
+        if path.op == "constant":
+            return lambda term: term
+        tests = path.args if path.op == "and" else (path,)
+        known = {x.args[0] if x.op == "not" else x: t.boolean(x.op != "not") for x in tests}
+        return t.rewriter(lambda term, _: known.get(term))
 
 
 @dataclass(frozen=True)
@@ -233,7 +248,7 @@ class Execution:
     # --- Checkpoints ------------------------------------------------------------------------------
 
     def checkpoint(self) -> Checkpoint:
-        return Checkpoint(self.alive, self.now.state, origin=self.now.origin)
+        return Checkpoint(self.alive, self.now.state, origin=self.now.origin, path=self.now.path)
 
     def require_invariant(self, goal: Checkpoint | None = None) -> None:
         self.now.obligations += (Obligation(self.now.assumed, goal or self.checkpoint()),)

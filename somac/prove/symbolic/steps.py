@@ -158,6 +158,22 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
     return steps
 
 
+def translate_some_steps(
+    context: Context, validates: bool, is_wanted: Callable[[Step], bool]
+) -> list[Step]:
+    """Return the first start and some transactions, under the types that the context assumes."""
+    steps = [next(_environment(context)), *transactions_of(context, validates), *job_steps(context)]
+    named = zip(steps, _symbol_prefixes(steps), strict=True)
+    translated: list[Step] = []
+    for step, name in named:
+        is_query = step.is_call and not context.may_write(_bodies(step))
+        if step is steps[0] or (is_wanted(step) and not is_query):
+            step.translate(context, name)
+            step.local = context.tables.per_process() if translated else ()
+            translated.append(step)
+    return translated
+
+
 def _infer_types(context: Context, steps: list[Step], stale: set[Step]) -> None:
     """Translate the stale steps, and then those whose tables get further types."""
     queries = {x for x in steps if x.body and not context.written_slots([x.body])}  # can wait

@@ -23,7 +23,8 @@ class ModelCache:
     """Model checking results as JSON data, keyed by their inputs.
 
     `more` supplies precomputed results and is called on the first miss. `changed` is set once a
-    model has been explored. `write` makes results outlast the process.
+    model has been explored. `write` makes results outlast the process. The `savers` store the
+    results of unfinished work.
     """
 
     def __init__(
@@ -36,6 +37,7 @@ class ModelCache:
         self.results = {} if results is None else results
         self.more = more
         self.changed = False
+        self.savers: list[Callable[[], None]] = []
         self._given: dict[str, Any] = {}
 
     @property
@@ -53,6 +55,12 @@ class ModelCache:
         if self.changed and self._write is not None:
             self._write(self.own)
             self.changed = False
+
+    def save_unfinished(self) -> None:
+        """Write all that is known, when the user has interrupted the work."""
+        for save in self.savers:
+            save()
+        self.flush()
 
     def recall(self, cache_key: Sequence[Any], compute: Callable[[], Any]) -> Any:
         """Return the cached result for `cache_key`, calling `compute` on a miss."""

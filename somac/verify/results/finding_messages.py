@@ -17,7 +17,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...plan.verdicts import Growth
 from ..machines.properties import TemporalProperty
 from ..machines.waiting_states import NEEDS
-from .findings import Finding, Scope
+from .findings import CONTINUE, Finding, Scope
 from .report import (
     CheckResult,
     CheckSubject,
@@ -190,7 +190,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, reported: se
         verdict.calls,
         declared=machine.effective.declared.machine.span if machine.effective else None,
         verdict=verdict_of(verdict),
-        remarks=() if verdict.inconclusive else verdict.remarks,
+        remarks=tuple(x for x in verdict.remarks if not verdict.inconclusive or x[0] == CONTINUE),
         scope="" if verdict.inconclusive else scope,
     )
 

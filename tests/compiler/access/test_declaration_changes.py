@@ -36,11 +36,13 @@ EDITS = {
     "a machine becomes public": (
         f"state doc [«rows(docs)»«public»] {{ initial: open  open -> approved }} {APPROVE}"
     ),
-    "another initial state": (
-        f"state doc [rows(docs)] {{ initial: «open»«approved»  open -> approved -> open }} {APPROVE}"
-    ),
+    "another initial state": f"""{APPROVE}
+        state doc [rows(docs)] {{ initial: «open»«approved»  open -> approved -> open }}""",
     "a transition loses its guard": f"""{APPROVE}
-        state doc [rows(docs)] {{ initial: open  open -> approved «{{ guard {{ flags.has(_id) }} }}»«» }}""",
+        state doc [rows(docs)] {{
+            initial: open
+            open -> approved «{{ guard {{ flags.has(_id) }} }}»«»
+        }}""",
     "a way around a guard": f"""{APPROVE}
         state doc [rows(docs)] {{
             initial: open

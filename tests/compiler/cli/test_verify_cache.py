@@ -10,7 +10,6 @@ from somac.cli.pipeline import result_cache
 from somac.cli.source_commands.check import check_program
 from somac.cli.verify_commands import verify
 from somac.cli.verify_commands.verify import Wanted, verify_files
-from somac.explore import SearchBudget
 
 PROGRAM = 'cell A { state m { a -> b } on f(id: String) { transition(id, "b") } }'
 
@@ -130,7 +129,6 @@ def test_no_search_that_reads_a_file_or_a_variable_is_cached(mode, program, monk
         code = verify_files(["app.cell"], Wanted(full=True))
         return code, "data from a hidden row" in capsys.readouterr().out
 
-    monkeypatch.setattr("somac.reports.policy_verdicts.SearchBudget", lambda: SearchBudget(0.3))
     program.with_name("soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n', "utf-8")
     program.write_text(CARDS.replace("MODE", mode), "utf-8")
     assert verified("off") == (0, False)

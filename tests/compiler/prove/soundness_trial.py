@@ -87,7 +87,8 @@ def run_trial(seed: int, legacy: bool = False, theme: str = "") -> Trial:
     model = ProgramModel(loaded.program, Manifest())
     verdicts = Verdicts(model, lambda: _solver(seed // 100), effort)
     search = SeenStates(loaded.program) if seed % 3 == 0 else None
-    proved = {proof.name: proof.facts for proof in verdicts.proofs(search) if proof.proved}
+    proofs = [*verdicts.begin(), *verdicts.finish(search)]
+    proved = {proof.name: proof.facts for proof in proofs if proof.proved}
     run = RandomRun(model, _solver(seed // 100), seed)
     errors = list(run.errors(dict.fromkeys(proved.values())))
     if proved and generated.eventful and run.steps:

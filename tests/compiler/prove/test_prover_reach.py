@@ -302,7 +302,8 @@ def obstacles_of(body):
     assert loaded.program is not None, loaded.diagnostics
     diagnostics = check(loaded.program, Manifest())
     assert [one.message for one in diagnostics if one.severity is Severity.ERROR] == []
-    proofs = Verdicts(ProgramModel(loaded.program, Manifest()), effort=Effort.CHEAP_FACTS).proofs()
+    verdicts = Verdicts(ProgramModel(loaded.program, Manifest()), effort=Effort.CHEAP_FACTS)
+    proofs = [*verdicts.begin(), *verdicts.finish()]
     return [(x.message, x.note and x.note.what) for proof in proofs if (x := proof.obstacle)]
 
 

@@ -6,7 +6,8 @@ from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
-from somac.reports.verdicts import with_verdicts
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
 from somac.verify.results.report import VerifyReport
 from somac.verify.selection import Selection
 from tests.support.paths import ROOT
@@ -99,7 +100,10 @@ def verdicts_on(program, manifest=None):
     rules = [rule for cell in program.all_cells for rule in sections(cell, DataRule)]
     selection = Selection(requested=frozenset(rule.name for rule in rules))
     report = with_verdicts(
-        VerifyReport(), program, manifest or Manifest(), selection=selection, is_short=True
+        VerifyReport(),
+        program,
+        manifest or Manifest(),
+        RunOptions(selection=selection, is_short=True),
     )
     return {finding.prop: finding for finding in report.findings if finding.kind == "rule"}
 

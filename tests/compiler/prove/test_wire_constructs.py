@@ -72,7 +72,8 @@ def test_no_reachable_condition_is_proved_impossible_and_the_search_reaches_each
     assert loaded.program, [one.message for one in loaded.diagnostics]
     program, manifest = loaded.program, Manifest()
     assert not [one.message for one in check(program, manifest) if one.severity is Severity.ERROR]
-    proofs = Verdicts(ProgramModel(program, manifest), effort=Effort.NO_LEMMAS).proofs()
+    verdicts = Verdicts(ProgramModel(program, manifest), effort=Effort.NO_LEMMAS)
+    proofs = [*verdicts.begin(), *verdicts.finish()]
     assert not [REACHABLE[int(proof.name)] for proof in proofs if proof.proved]
     findings = explore(program, manifest, SearchBudget(0.5)).findings
     assert not [REACHABLE[int(one.prop)] for one in findings if one.prop and one.status != "fail"]

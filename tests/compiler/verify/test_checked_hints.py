@@ -7,7 +7,8 @@ import pytest
 from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.reports.verdicts import with_verdicts
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
 from somac.verify.results.report import VerifyReport
 
 pytestmark = pytest.mark.slow
@@ -102,7 +103,7 @@ OF_THE_MODEL = {
 def findings_on(source, is_short=False):
     program = load_text(source, "app.cell", edition="2028").program
     budget = SearchBudget(0.1, is_short=is_short)
-    return with_verdicts(VerifyReport(), program, Manifest(), budget).findings
+    return with_verdicts(VerifyReport(), program, Manifest(), RunOptions(budget)).findings
 
 
 def remarks_on(code):

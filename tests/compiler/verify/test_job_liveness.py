@@ -8,7 +8,7 @@ import pytest
 
 from somac.codegen.counterexample_tests import emitted_tests, skipped_counterexamples
 from somac.load import load_text
-from somac.reports.liveness_verdicts import with_liveness
+from somac.schedule.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somac.verify.results.report import VerifyReport, status_of, verdict_of
 from somart.core.base.editions import LATEST

@@ -16,7 +16,7 @@ from somac.prove.invariants.induction import Induction
 from somac.prove.invariants.loop_facts import loop_facts
 from somac.prove.smt import workers
 from somac.prove.smt.solver import Solver
-from somac.reports.rule_search import RuleSearch
+from somac.schedule.rule_search import RuleSearch
 from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow

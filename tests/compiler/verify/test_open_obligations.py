@@ -7,9 +7,10 @@ from somac.explore import SearchBudget
 from somac.explore.access_search import AccessResults
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.reports import policy_verdicts
+from somac.schedule import policy_verification
 from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.policy_verdicts import policy_verdicts
 
 pytestmark = pytest.mark.slow
 
@@ -42,12 +43,12 @@ def diagnostics_of(source):
 def verdicts_of(source):
     program, diagnostics = diagnostics_of(source)
     assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
-    return policy_verdicts.policy_verdicts(program, manifest_of(""), SearchBudget(0.1))
+    return policy_verdicts(program, manifest_of(""), SearchBudget(0.1))
 
 
 @pytest.fixture
 def no_search(monkeypatch):
-    monkeypatch.setattr(policy_verdicts, "find_faults", lambda *_: AccessResults([], []))
+    monkeypatch.setattr(policy_verification, "find_faults", lambda *_: AccessResults([], []))
 
 
 def warned_lines(verdicts):

@@ -11,8 +11,9 @@ from somac.manifest import Manifest
 from somac.prove.goals import program_proofs
 from somac.prove.goals.prover import Prover
 from somac.prove.smt.solver import Solver
-from somac.reports.suggested_rules import is_helpful
-from somac.reports.verdicts import with_verdicts
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
+from somac.schedule.suggested_rules import is_helpful
 from somac.verify.logic.model_cache import ModelCache
 from somac.verify.results.report import VerifyReport
 from tests.support.paths import ROOT
@@ -38,7 +39,7 @@ def short_searches(monkeypatch):
         return SearchBudget(600, 600, states=60)
 
     monkeypatch.setattr("somac.explore.SearchBudget", budget)
-    monkeypatch.setattr("somac.reports.suggested_rules.SearchBudget", budget)
+    monkeypatch.setattr("somac.schedule.suggested_rules.SearchBudget", budget)
 
 
 def program_of(body, mark=""):
@@ -46,9 +47,8 @@ def program_of(body, mark=""):
 
 
 def verdict_on(body, cache=None, mark=""):
-    return with_verdicts(VerifyReport(), program_of(body, mark), Manifest(), cache=cache).findings[
-        0
-    ]
+    options = RunOptions(cache=cache)
+    return with_verdicts(VerifyReport(), program_of(body, mark), Manifest(), options).findings[0]
 
 
 def test_a_violated_rule_gets_no_search_for_lemmas(monkeypatch):
@@ -79,7 +79,9 @@ def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict):
 def test_a_failing_call_is_reported_until_it_is_fixed():
     def sentences(sign):
         body = COPY % "floor(sqrt(x))" + f' on share() {{ 6 / ((n["a"] ?? 2) {sign} 1) }}'
-        report = with_verdicts(VerifyReport(), program_of(body), Manifest(), cache=cache)
+        report = with_verdicts(
+            VerifyReport(), program_of(body), Manifest(), RunOptions(cache=cache)
+        )
         return [(finding.sentence, finding.calls) for finding in report.findings]
 
     cache = ModelCache()
@@ -149,7 +151,10 @@ def test_the_line_that_rejects_every_call_is_named():
 )
 def test_a_suggested_rule_survives_the_search_and_gives_the_proof(condition, is_kept):
     rule = f'rule "m" [enforced] for row in m {{ {condition} }}'
-    assert is_helpful(program_of(COPY % "floor(sqrt(x))"), Manifest(), rule, "r") == is_kept
+    assert (
+        is_helpful(program_of(COPY % "floor(sqrt(x))"), Manifest(), rule, "r", RunOptions())
+        == is_kept
+    )
 
 
 @pytest.mark.parametrize(

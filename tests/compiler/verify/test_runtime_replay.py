@@ -5,11 +5,11 @@ import pytest
 from somac.explore import SearchBudget, explore, liveness_search
 from somac.explore.model.access_model import AccessModel
 from somac.explore.searches import search
-from somac.reports.liveness_verdicts import with_liveness
-from somac.reports.policy_verdicts import policy_verdicts
+from somac.schedule.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
+from tests.support.policy_verdicts import policy_verdicts
 from tests.support.programs import load_program
 
 pytestmark = pytest.mark.slow

@@ -18,6 +18,7 @@ from somac.prove.symbolic.callers import job_caller
 from somac.prove.symbolic.execution import Execution
 from somac.prove.symbolic.interpreter import Interpreter
 from somac.reports import policy_verdicts
+from somac.schedule import policy_verification
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
 from tests.compiler.verify import verdict_trial
@@ -75,7 +76,7 @@ REVERTED = {
 AS_CALLER = search, "call_as", lambda _caller, _cause, check: check()
 NO_REPLAY = Confirmation, "of_violation", returning("")
 NO_COMPARISON = AccessProver, "compare_outcomes", returning([])
-NO_CHECKS = policy_verdicts, "absence_checks", returning([])
+NO_CHECKS = policy_verification, "absence_checks", returning([])
 ANY_PARTS = (liveness, "parts_are_valid", returning(liveness.TRUE))
 REVERTED_FOR_USERS = {
     "rule under a policy": ([AS_CALLER, NO_REPLAY], "top_up", "does not replay"),

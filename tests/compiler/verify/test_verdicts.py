@@ -19,8 +19,10 @@ from somac.manifest import load_manifest
 from somac.prove.goals.program_proofs import ProgramProofs
 from somac.prove.results import Obstacle, Proof
 from somac.prove.smt import workers
-from somac.reports import checked_hints, verdicts
-from somac.reports.rule_search import RuleSearch
+from somac.schedule import checked_hints
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
+from somac.schedule.rule_search import RuleSearch
 from somac.verify.results.report import VerifyReport
 from somart.core.operations.dashboard.proof_panels import proofs_line
 from tests.support.commands import soma_exit_code
@@ -64,7 +66,7 @@ def small_search(tmp_path, monkeypatch, capsys):
 
 def pretend(monkeypatch, **proof):
     proofs = {"no debt": Proof("rule", "no debt", **proof)}
-    monkeypatch.setattr(ProgramProofs, "prove", lambda *_: proofs)
+    monkeypatch.setattr(ProgramProofs, "finish", lambda *_: proofs)
 
 
 def rule_in_json(small_search, source, **more):
@@ -141,8 +143,8 @@ def test_a_violation_wins_over_a_proof(small_search, monkeypatch):
     small_search(till(TAKE), "check")
     pretend(monkeypatch)
     manifest, deep = load_manifest("app.cell")[0], replace(SMALL, is_deep=True)
-    [found] = verdicts.with_verdicts(
-        VerifyReport(), load("app.cell").program, manifest, deep
+    [found] = with_verdicts(
+        VerifyReport(), load("app.cell").program, manifest, RunOptions(deep)
     ).findings
     assert (found.verdict, found.remarks[0][0]) == ("violated", "bug")
 
@@ -222,7 +224,7 @@ def test_a_cached_result_does_not_load_the_solver(small_search):
 def test_the_business_rules_of_the_examples_are_proved(name):
     path = EXAMPLES / name / "app.cell"
     manifest = load_manifest(path)[0]
-    report = verdicts.with_verdicts(VerifyReport(), load(path).program, manifest, SMALL)
+    report = with_verdicts(VerifyReport(), load(path).program, manifest, RunOptions(SMALL))
     assert {found.verdict for found in report.findings if found.prop} == {"proved"}
 
 

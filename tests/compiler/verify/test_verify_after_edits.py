@@ -24,7 +24,8 @@ from somac.prove.invariants import queries
 from somac.prove.invariants.induction import Induction
 from somac.prove.smt import workers
 from somac.prove.smt.solver import Solver
-from somac.reports.verdicts import with_verdicts
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
 from somac.verify import verify
 from somac.verify.logic.model_cache import ModelCache
 from somac.verify.results.json_report import json_report
@@ -82,7 +83,7 @@ def short_searches_on_one_core():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(600, 600, states=60))
-        patch.setattr("somac.reports.policy_verdicts.find_faults", of_policies)
+        patch.setattr("somac.schedule.policy_verification.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)
         yield
 
@@ -92,7 +93,9 @@ def verified(source, cache, toml=TOML):
     program, manifest = load_text(source, "shop.cell", edition="2028").program, manifest_of(toml)
     assert not [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
     report = verify([program], manifest, delivers)
-    report = with_verdicts(report, program, manifest, cache=cache, decides_liveness=True)
+    report = with_verdicts(
+        report, program, manifest, RunOptions(cache=cache, decides_liveness=True)
+    )
     # A policy that only restricts writes hides no rows, so there is nothing to prove about it.
     provable = [x for x in report.findings if x.prop not in ("", 'policy "admins ban"')]
     unproved = {x.prop for x in provable if x.verdict != "proved" and not x.proved}

@@ -46,7 +46,8 @@ def source_of(body, more="", head=""):
 
 def is_proved(source):
     model = ProgramModel(program_of(source), manifest_of(""))
-    (proof,) = Verdicts(model, effort=Effort.CHEAP_FACTS).proofs()
+    verdicts = Verdicts(model, effort=Effort.CHEAP_FACTS)
+    (proof,) = *verdicts.begin(), *verdicts.finish()
     return proof.proved
 
 

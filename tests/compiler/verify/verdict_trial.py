@@ -16,8 +16,9 @@ from somac.check import check
 from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
 from somac.plan.verdicts import Growth
-from somac.reports.liveness_verdicts import with_liveness
-from somac.reports.verdicts import with_verdicts
+from somac.schedule.liveness_verdicts import with_liveness
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
 from somac.verify import verify
 from somac.verify.results.report import verdict_of
 from somart import App, SomaError
@@ -194,7 +195,7 @@ class Trial:
         report = with_liveness(verify([program], manifest, delivers), program, manifest)
         if self.sample.rules or self.sample.policy:
             budget = SearchBudget(seconds=0.01, query_share=0.001, states=100)
-            report = with_verdicts(report, program, PLAIN, budget)
+            report = with_verdicts(report, program, PLAIN, RunOptions(budget))
         self._rules = {x.prop: x for x in report.findings if x.prop in self.sample.rules}
         self._policy = next((x for x in report.findings if x.prop == 'policy "bans"'), None)
         self._eventually = next((x for x in report.verdicts if x.prop), None)

@@ -5,7 +5,7 @@ import pytest
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.reports import liveness_verdicts
+from somac.schedule import liveness_verdicts
 from somac.verify import verify
 from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers

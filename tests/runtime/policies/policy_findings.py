@@ -10,7 +10,7 @@ from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
 from somac.frontend.program import Program
 from somac.manifest import Manifest
-from somac.reports.policy_verdicts import policy_verdicts
+from tests.support.policy_verdicts import policy_verdicts
 
 BUDGET = SearchBudget(0.15)
 

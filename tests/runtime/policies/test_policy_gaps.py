@@ -7,8 +7,8 @@ import pytest
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.explore import SearchBudget
-from somac.reports.policy_verdicts import policy_verdicts
 from tests.runtime.policies.policy_findings import findings, loaded
+from tests.support.policy_verdicts import policy_verdicts
 
 pytestmark = pytest.mark.slow
 

@@ -5,11 +5,11 @@ import pickle
 import pytest
 
 from somac.explore import SearchBudget
-from somac.reports.policy_verdicts import policy_verdicts
-from somac.reports.policy_verification import _with_own_nodes
+from somac.schedule.policy_verification import _with_own_nodes
 from somac.verify.results.json_report import summary
 from somac.verify.results.report import VerifyReport
 from tests.runtime.policies.policy_findings import loaded
+from tests.support.policy_verdicts import policy_verdicts
 
 pytestmark = pytest.mark.slow
 

@@ -19,13 +19,13 @@ from somac.explore import SearchBudget, explore
 from somac.explore.access_search import AccessResults, find_faults
 from somac.prove import prove
 from somac.prove.goals.prover import Prover
-from somac.reports.policy_verdicts import policy_verdicts
 from somac.resolve.access.absence_checks import AbsenceCheck, HiddenRead
 from somac.resolve.access.policies import policies_of
 from somac.resolve.access.policy_gaps import PolicyGaps
 from somac.resolve.access.rights import rights_of
 from tests.runtime.policies.policy_findings import findings, loaded
 from tests.runtime.policies.policy_programs import CONDUIT, ROOM_CHECKS, ROOMS
+from tests.support.policy_verdicts import policy_verdicts
 
 pytestmark = pytest.mark.slow
 
@@ -199,9 +199,9 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     act = 'on _act(x: Note?) [bypass_policies] { require x == () else 403 "no"  totals.set("", 1) }'
     program, manifest = loaded(write(tmp_path, {"it": body}, act))
     assert "W129" in [x.code for x in check(program, manifest)]
-    monkeypatch.setattr("somac.reports.policy_verdicts.absence_checks", lambda _: [])
+    monkeypatch.setattr("somac.schedule.policy_verification.absence_checks", lambda _: [])
     monkeypatch.setattr(
-        "somac.reports.policy_verdicts.find_faults", lambda *_: AccessResults([], [])
+        "somac.schedule.policy_verification.find_faults", lambda *_: AccessResults([], [])
     )
     results = policy_verdicts(program, manifest).results
     assert [bool(finding.proved) for finding, _ in results] == [False, True, True]
@@ -244,17 +244,17 @@ def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -
 
 @pytest.mark.parametrize("mark", ["", "[proved]"])
 def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch, mark):
-    attempts, original = [], Prover.prove
+    attempts, original = [], Prover.begin
 
-    def recording(prover, properties, effort, allowances, others):
+    def recording(prover, properties, allowances, *others):
         limited = {prop.name for prop in allowances}
         attempts.append((allowances.keys().isdisjoint(properties), "unrelated" in limited))
         assert "unrelated" not in {prop.name for prop in properties}
-        return original(prover, properties, effort, allowances, others=others)
+        return original(prover, properties, allowances, *others)
 
-    monkeypatch.setattr(Prover, "prove", recording)
+    monkeypatch.setattr(Prover, "begin", recording)
     monkeypatch.setattr(
-        "somac.reports.policy_verdicts.find_faults", lambda *_: AccessResults([], [])
+        "somac.schedule.policy_verification.find_faults", lambda *_: AccessResults([], [])
     )
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))

@@ -32,13 +32,12 @@ class RuleSearch:
         program: Program,
         manifest: Manifest,
         budget: SearchBudget,
-        prover: ProgramProofs,
         on_violation: Callable[[str], None],
         skipped: Collection[str] = (),
     ) -> None:
         self._skipped = skipped
         self._program, self._manifest, self._budget = program, manifest, budget
-        self._prover, self._on_violation = prover, on_violation
+        self._on_violation = on_violation
         rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
         self._enforced = {rule.name for rule in rules if rule.enforced}
         self._pause = ExitStack()
@@ -89,8 +88,11 @@ class RuleSearch:
     def _candidates(self, unproved: set[str], idle: Handlers) -> Candidates:
         """Return the calls that the solver proposes for open properties and for idle handlers."""
         names = unproved - self._enforced  # A node would reject the calls for those.
-        examples = list(committing_calls(self._prover.model, idle)) if names and idle else []
-        candidates = self._prover.candidates(names)
+        if not names:
+            return []
+        prover = ProgramProofs(self._program, self._manifest, None)
+        examples = list(committing_calls(prover.model, idle)) if idle else []
+        candidates = prover.candidates(names)
         return [*candidates, ("", examples)] if examples else candidates
 
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 
 from ..check import check
 from ..explore import PriorResults, SearchBudget, explore
@@ -12,15 +10,16 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
+from ..prove.budget import WorkBudget
 from ..prove.goals.program_proofs import ProgramProofs
-from ..prove.results import Proof
 from ..verify.data_rules import with_rules
+from .options import RunOptions, run_resources
 
 _NAME = "the suggested rule"
 
 
 def is_helpful(
-    program: Program, manifest: Manifest, source: str, goal: str, is_short: bool = False
+    program: Program, manifest: Manifest, source: str, goal: str, options: RunOptions
 ) -> bool:
     """Return whether an enforced rule compiles, rejects no explored call, and proves `goal`."""
     only_new = replace(manifest, verify={"rules": {_NAME: source.partition("[enforced]")[2]}})
@@ -32,26 +31,14 @@ def is_helpful(
     prior = PriorResults(
         others, solve=lambda names, _: ProgramProofs(extended, manifest, None).candidates(names)
     )
-    budget = SearchBudget(is_short=is_short)
+    budget = SearchBudget(is_short=options.has_short_searches)
     findings = explore(extended, replace(manifest, verify={}), budget, prior).findings
     if not any(finding.prop == _NAME and finding.status == "pass" for finding in findings):
         return False
-    results: list[Proof] = []
-    with suppress(_Decided):  # The other properties would take as long again.
-        ProgramProofs(enforced, manifest, None).prove(
-            partial(_note, results, goal), (), None, False
-        )
-    return results[-1].proved
-
-
-class _Decided(Exception):
-    """Ends the proofs once the goal has its result."""
-
-
-def _note(results: list[Proof], goal: str, proof: Proof) -> None:
-    results.append(proof)
-    if proof.name == goal:
-        raise _Decided
+    prover = ProgramProofs(enforced, manifest, None)
+    skipped = {prop.name for prop in prover.model.properties} - {goal}
+    prover.begin(required=(), lists_lemmas=False, skipped=skipped)
+    return prover.finish(None, WorkBudget(run_resources(program, manifest, options)))[goal].proved
 
 
 def _with_enforcement(cell: n.Cell) -> n.Cell:

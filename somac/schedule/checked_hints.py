@@ -6,20 +6,20 @@ from collections.abc import Collection, Mapping
 from contextlib import closing
 from dataclasses import replace
 
-from ..explore import SearchBudget
 from ..explore.counterexamples.example_runs import ExampleRunner
 from ..explore.explorer import ProgramExplorer
 from ..explore.searches.search_schedule import ONE_NODE
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..prove.results import Obstacle, Proof
+from .options import RunOptions
 from .suggested_rules import is_helpful
 
 
 def with_checked_hints(
     program: Program,
     manifest: Manifest,
-    budget: SearchBudget,
+    options: RunOptions,
     proofs: Mapping[str, Proof],
     violated: Collection[str],
 ) -> dict[str, Proof]:
@@ -33,10 +33,8 @@ def with_checked_hints(
             continue
         hint = _confirmed(program, manifest, name, proof.obstacle)
         rule = proof.obstacle.suggestion
-        is_kept = bool(rule) and is_helpful(program, manifest, rule, name, budget.is_short)
-        hint = replace(
-            hint, suggestion=rule if is_kept else "", is_cut_short=proof.obstacle.is_cut_short
-        )
+        is_kept = bool(rule) and is_helpful(program, manifest, rule, name, options)
+        hint = replace(hint, suggestion=rule if is_kept else "")
         checked[name] = replace(proof, obstacle=hint)
     return checked
 

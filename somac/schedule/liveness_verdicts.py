@@ -6,14 +6,17 @@ design/liveness.md.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from functools import cache
-from typing import TYPE_CHECKING
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..manifest import Manifest
+from ..prove.budget import WorkBudget
+from ..reports.verdicts import continuation
 from ..resolve.access.policies import policies_of
 from ..resolve.code.bodies import Body
 from ..verify.data_rules import as_verified
@@ -23,10 +26,13 @@ from ..verify.machines.properties import TemporalProperty
 from ..verify.machines.waiting_states import LIVENESS, clients_remark, route_names, waiting_states
 from ..verify.results.finding_messages import describe_property, entity_noun, with_article
 from ..verify.results.report import PropertyVerdict, TemporalResults, VerifyReport, verdict_of
+from .progress import Progress, Stage
 
 if TYPE_CHECKING:
     from ..explore.liveness_search import LivenessCounterexample
     from ..prove.goals.liveness import LivenessModel, Reason
+    from ..prove.smt.reply_cache import ReplyCache
+    from ..prove.smt.solver import Solver
 
 ASSUMPTIONS = (
     "a node keeps running, and no transaction exceeds a limit on its size",
@@ -49,41 +55,130 @@ _UNSENDABLE = {
 }
 """The assumption and the fix for each `Reason.unsendable`."""
 _NO_DEADLOCK = TemporalProperty("deadlock_free")
+_TOPIC = "liveness"
+
+
+class MachineVerdicts(NamedTuple):
+    """The verdicts on the properties of one machine, and the warnings about it."""
+
+    verdicts: tuple[PropertyVerdict, ...]
+    diagnostics: tuple[Diagnostic, ...]
 
 
 def with_liveness(
-    report: VerifyReport,
-    program: Program,
-    manifest: Manifest,
-    cache: ModelCache | None = None,
-    on_verdict: Callable[[str, str], None] | None = None,
+    report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None = None
 ) -> VerifyReport:
     """Return the report with the liveness of a program that compiles decided for its runs."""
-    temporal, diagnostics = list(report.temporal), list(report.diagnostics)
-    machines = {
-        at: machine
-        for at, machine in enumerate(results.effective for results in temporal)
-        if machine and machine.owner.program is program and machine.is_automatic
-    }
-    if not machines:
-        return report
-    from ..prove.goals.liveness import LivenessModel  # imports z3 and the runtime
-    from ..prove.goals.program_model import model_of
-    from ..prove.smt.reply_cache import ReplyCache
+    return LivenessProofs(report, program, manifest, cache, Progress()).finish(report, WorkBudget())
 
-    replies = ReplyCache(cache, "liveness")
-    model = LivenessModel(model_of(as_verified(program, manifest)[0], manifest), replies())
-    for at, machine in machines.items():
-        judge = _Judge(model, manifest, machine, temporal[at])
-        verdicts = tuple(map(judge.decide, temporal[at].verdicts))
-        temporal[at] = replace(temporal[at], verdicts=verdicts)
-        diagnostics += (*judge.notes, *judge.outliving_jobs())
-        replies.save()
+
+class LivenessProofs:
+    """The work on those machines of a report that timeouts or jobs drive."""
+
+    def __init__(
+        self,
+        report: VerifyReport,
+        program: Program,
+        manifest: Manifest,
+        cache: ModelCache | None,
+        progress: Progress,
+    ) -> None:
+        self._program, self._manifest = program, manifest
+        self._cache, self._progress = cache, progress
+        self._machines = {
+            at: results
+            for at, results in enumerate(report.temporal)
+            if (machine := results.effective)
+            if machine.owner.program is program and machine.is_automatic
+        }
+        self._judges: dict[int, _Judge] = {}
+        self.decided: dict[int, MachineVerdicts] = {}
+        """The results so far, by the position of their machine in the report."""
+
+    @property
+    def is_open(self) -> bool:
+        return len(self.decided) < len(self._machines)
+
+    @cached_property
+    def _replies(self) -> ReplyCache:
+        from ..prove.smt.reply_cache import ReplyCache
+
+        return ReplyCache(self._cache, _TOPIC)
+
+    @cached_property
+    def _solver(self) -> Solver:
+        return self._replies()
+
+    @cached_property
+    def model(self) -> LivenessModel:
+        from ..prove.goals.liveness import LivenessModel  # imports z3 and the runtime
+        from ..prove.goals.program_model import model_of
+
+        ruled = as_verified(self._program, self._manifest)[0]
+        return LivenessModel(model_of(ruled, self._manifest, _TOPIC), self._solver)
+
+    def begin(self) -> None:
+        """Decide the machines that need neither lemmas nor a search."""
+        if not self.is_open:
+            return
+        from ..prove.goals.liveness import NeedsMoreWork
+
+        self._progress.begin(Stage.FIRST_ATTEMPTS)
+        self.model.is_first_attempt = True
+        for at in self._machines:
+            with suppress(NeedsMoreWork):
+                self._decide(at)
+        self.model.is_first_attempt = False
+
+    def finish(self, report: VerifyReport, budget: WorkBudget) -> VerifyReport:
+        """Decide the other machines, and return the report with the verdicts on all."""
+        temporal, diagnostics = list(report.temporal), list(report.diagnostics)
+        for at in self._machines:
+            if at not in self.decided:
+                self._progress.begin(Stage.OTHERS, budget)
+                self._solver.budget = budget
+                self.model.context.types.read_as(_TOPIC)
+                self._decide(at)
+            temporal[at] = replace(temporal[at], verdicts=self.decided[at].verdicts)
+            diagnostics += self.decided[at].diagnostics
+        return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
+
+    def deciding_tables(self) -> frozenset[str]:
+        """Return the tables whose writers can change a verdict, as long as shared lemmas hold."""
+        if not self._machines:
+            return frozenset()
+        from ..prove.edits.recheck import CONTROL
+
+        tables = {CONTROL, *self.model.guessed_tables}
+        for verdicts, diagnostics in self.decided.values():
+            if diagnostics or any(x.inconclusive or not x.passed for x in verdicts):
+                tables.update(self.model.context.tables.by_name)
+        return frozenset(tables)
+
+    def _decide(self, at: int) -> None:
+        results = self._machines[at]
+        assert results.effective is not None
+        if at not in self._judges:
+            self._judges[at] = _Judge(self.model, self._manifest, results.effective, results)
+        judge = self._judges[at]
+        judge.notes.clear()
+        verdicts = tuple(map(judge.decide, results.verdicts))
+        if not self._solver.budget.left:
+            cell = results.effective.owner.cell.name
+            verdicts = tuple(_with_continuation(self._program, cell, x) for x in verdicts)
+        self.decided[at] = MachineVerdicts(verdicts, (*judge.notes, *judge.outliving_jobs()))
+        self._replies.save()
         for verdict in verdicts:
-            if on_verdict and verdict.prop:
-                name = describe_property(verdict.prop, entity_noun(temporal[at].machine))
-                on_verdict(name, verdict_of(verdict))
-    return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
+            if verdict.prop:
+                name = describe_property(verdict.prop, entity_noun(results.machine))
+                self._progress.note(name, verdict_of(verdict))
+
+
+def _with_continuation(program: Program, cell: str, verdict: PropertyVerdict) -> PropertyVerdict:
+    """Say how to continue the work on a property that the budget may have left inconclusive."""
+    if not verdict.inconclusive:
+        return verdict
+    return replace(verdict, remarks=(*verdict.remarks, continuation(program, "--cell", cell)))
 
 
 def without_liveness(report: VerifyReport, program: Program) -> VerifyReport:
@@ -122,6 +217,7 @@ class _Judge:
         from ..prove.goals.workflow_liveness import WorkflowLiveness
 
         self._program, self._manifest, self._machine = model.context.program, manifest, machine
+        self._model = model
         declared, name = machine.declared.machine, (machine.owner.cell.name, results.machine)
         self._workflow = next(
             (x for x in self._program.workflows if (x.cell, x.spec.name) == name), None
@@ -283,6 +379,7 @@ class _Judge:
 
         if not (suspects or loops):
             return None
+        self._model.begin_costly_work()
         names = self._machine.owner.cell.name, self._machine.declared.name
         with liveness_search(self._program, self._manifest, *names) as search:
             return search.find(LivenessTarget(prop.names, prop.start, suspects, loops))
