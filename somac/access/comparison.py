@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 Details = tuple[tuple[str, str], ...]
 _INDIRECT = "its lines read the same, but a variable or a helper in them is computed differently"
+AFFECTED_MAX = 5
+"""The most lines that name what such a variable or helper affects."""
 
 
 class Kind(Enum):
@@ -222,7 +224,9 @@ def _of_route(name: str, old: Entry | None, new: Entry) -> Iterator[Change]:
         what = "a guard or a condition" if has_lost else "what it does beyond the policies"
         details = _difference(old.text, new.text)
         if not details:  # A variable or a helper has changed.
-            affected = dict.fromkeys(reason.text for reason in added)
+            affected = sorted({reason.text for reason in added})
+            if len(affected) > AFFECTED_MAX:
+                affected[AFFECTED_MAX - 1 :] = [f"{len(affected) - AFFECTED_MAX + 1} more"]
             details = (*(("affects", text) for text in affected), ("note", _INDIRECT))
         yield Change(Kind.CHANGED, f"`{name}` has changed {what}", new.location, details)
     elif (old.required, old.allowed) != (new.required, new.allowed):

@@ -89,7 +89,7 @@ LIST_CHOICES = 4
 """The nested choices between Lists that are moved out of one sum."""
 RULE_RESOURCES = 4_000_000
 """The resources after which a property gets no further attempt, unless its proof is required."""
-RUN_RESOURCES = 40_000_000
+RUN_RESOURCES = 60_000_000
 """The resources of one run for all attempts with lemmas, apart from those of required proofs."""
 RESOURCES_PER_HANDLER = 200_000
 """The same for each handler of a large program."""

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from .rule_verification import Results, RuleVerification
     from .run_record import RunRecord, RunResults
 
-RULES_SHARE = 0.7
+RULES_SHARE = 0.65
 """The part of the budget that rules may use if other properties wait for it."""
 
 

@@ -22,6 +22,7 @@ from typing import NamedTuple
 from ..inputs.argument_sampler import ArgumentSampler, SuccessRate, has_large_number
 from ..inputs.related_times import periods_of
 from ..model.actions import EntryPoint
+from ..model.external_stubs import EXHAUSTED
 from ..model.input_values import IDS, LIMIT_MAX, MANY_IDS
 from ..model.program_state import Action, CallTimedOut, State
 from ..model.properties import StateProperty
@@ -141,6 +142,8 @@ class GuidedSearch:
         self._contests: Counter[int] = Counter()
         self._list_sizes: set[tuple[EntryPoint, int]] = set()
         self._seeds: list[Trace] = []
+        self._varied: set[str] = set()
+        """The kinds of steps in the seeds of which variations have been tried."""
         self._attempts = 0
         self._last_progress = 0
         """The value of `_attempts` when the latest new pair of features was seen."""
@@ -238,8 +241,30 @@ class GuidedSearch:
         """Replay a seed trace, and make each state along it a starting point."""
         visit = self._root
         for event in trace:
-            visit = self._repeat(visit, event) or visit
+            start, visit = visit, self._repeat(visit, event) or visit
             self._add_starting_point(visit, visit.features)
+            if visit is not start and _kind_of(event) not in self._varied:
+                self._varied.add(_kind_of(event))
+                self._vary(start, event)
+
+    def _vary(self, start: Visit, event: TraceEvent) -> None:
+        """Try what tests tend to omit in a step: a failed request, or an item that occurs twice."""
+        for index, arg in enumerate(event.args if event.handler else ()):
+            if type(arg) is list and arg:
+                args = (*event.args[:index], [*arg, arg[0]], *event.args[index + 1 :])
+                self._repeat(start, replace(event, args=args))
+        for position, draw in enumerate(event.draws):
+            for index in range(1, min(draw.outcomes, EXHAUSTED.get(draw.kind, 0))):
+                draws = (*event.draws[:position], draw._replace(index=index))
+                if other := self._repeat(start, replace(event, draws=draws)):
+                    self._run_new_jobs(start, other)
+
+    def _run_new_jobs(self, start: Visit, visit: Visit) -> None:
+        """Run each job that one step has added, such as the handler for a failed job."""
+        waiting = {action.event.title for action in self._model.events(start.state, 0)}
+        for action in self._model.events(visit.state, 0):
+            if not (action.event.wait or action.event.title in waiting):
+                self._visit(visit, self._model.step(visit.state, 0, action))
 
     def _repeat(self, visit: Visit, event: TraceEvent) -> Visit | None:
         """Take and record a given step. Return None if it is not enabled or changes nothing."""

@@ -275,7 +275,16 @@ class InductionQuery:
         rows += self._rows(of_rows, {key: uses[key] for key in islice(referred, INSTANCES)}, near)
         rows = [(point, {at: sums.ground(one) for at, one in row.items()}) for point, row in rows]
         conditions = [sums.ground(condition) for condition in conditions]
-        required += sums.bounds()
+        return self._query([*required, *sums.bounds()], goal, conditions, rows)
+
+    def _query(
+        self,
+        required: list[Term],
+        goal: dict[int, Term],
+        conditions: list[Term],
+        rows: list[tuple[int, dict[int, Term]]],
+    ) -> GroundQuery:
+        """Return the script for terms without sums, with the axioms of their functions."""
         assumed = [term for _, terms in rows for term in terms.values()]
         required += axioms([*required, *goal.values(), *conditions, *assumed], self._tables)
         script = Script()

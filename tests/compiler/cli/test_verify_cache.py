@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from somac.cli.pipeline import result_cache
 from somac.cli.source_commands.check import check_program
 from somac.cli.verify_commands import verify
 from somac.cli.verify_commands.verify import Wanted, verify_files
+from somac.cli.verify_commands.verify_progress import RunMonitor
 
 PROGRAM = 'cell A { state m { a -> b } on f(id: String) { transition(id, "b") } }'
 
@@ -73,8 +75,9 @@ def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
     verify_files(["app.cell"], Wanted())
     assert "`soma check` finds 1 error in app.cell\n" in capsys.readouterr().err
-    run = verify._VerifyRun(["app.cell"], verify.PAGE)
-    run.report(Wanted())
+    with closing(RunMonitor()) as monitor:
+        run = verify._VerifyRun(["app.cell"], verify.PAGE, monitor)
+        run.report(Wanted())
     assert len(run.mistakes) == 1
     assert "`soma check` finds 1 error in app.cell: " in run.mistakes[0]
     assert "transitoin" in run.mistakes[0]

@@ -1,0 +1,174 @@
+"""A run starts from the results of the last one, and its verdicts are those of a cold run."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import pickle
+from copy import copy
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from somac.explore import SearchBudget
+from somac.explore.access_search import find_faults
+from somac.explore.explorer import ProgramExplorer
+from somac.prove.goals import program_model
+from somac.prove.smt import workers
+from somac.prove.symbolic import steps
+from somac.schedule.stored_values import Outdated, Unpacker
+from somart.core.executor.python import function_loader
+from tests.compiler.verify.edited_project import EDITS, Project
+
+pytestmark = pytest.mark.slow
+
+FAULTY = [name for name, edit in EDITS.items() if edit.breaks]
+HARMLESS = [name for name in EDITS if name not in FAULTY]
+SEARCHED_CODE = {"searched writer", "helper in Python", "faulty searched helper"}
+"""The edits of the code that the search for the rule "short" runs, apart from the Python file."""
+SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(2, 21))]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_searches_on_one_core():
+    def of_policies(*args):
+        return find_faults(*args[:-1], replace(args[-1], seconds=0.1))
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(600, 600, states=60))
+        patch.setattr("somac.schedule.policy_verification.find_faults", of_policies)
+        patch.setattr(workers, "WORKERS", 1)
+        yield
+
+
+@pytest.fixture(scope="module")
+def first_run(tmp_path_factory, short_searches_on_one_core):
+    project = Project(tmp_path_factory.mktemp("project"))
+    project.write()
+    assert project.verify().verdicts == VERDICTS
+    return project
+
+
+@pytest.fixture
+def project(first_run, monkeypatch):
+    """A project that has been verified once. Its Python file is read anew for each call."""
+
+    def load(folder, target):
+        names = {}
+        exec((first_run.folder / "cutting.py").read_text("utf-8"), names)
+        return names[target.partition(":")[2]]
+
+    monkeypatch.setattr(function_loader, "load", load)
+    first_run.write()
+    return copy(first_run)
+
+
+VERDICTS = {
+    "positive": "proved",
+    "within size": "proved",
+    "small": "proved",
+    "short": "tested",
+    'policy "own ban"': "proved",
+    'policy "admins ban"': "enforced",
+    'policy "anybody pays"': "proved",
+    "eventually": "proved",
+}
+
+
+@pytest.fixture
+def searched(monkeypatch):
+    """The names of the properties for which the last stage of a search has run."""
+    names, search = set(), ProgramExplorer.search
+
+    def noted(explorer, budget, prior=None):
+        names.update(prop.name for prop in explorer._searchable(prior))
+        return search(explorer, budget, prior)
+
+    monkeypatch.setattr(ProgramExplorer, "search", noted)
+    return names
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_warm_run_gives_the_verdicts_of_a_cold_one(seed, project, searched):
+    """Ten edits in a row, each of which makes a change or takes one back."""
+    rng, applied, versions = Random(seed), set(), []
+    has_searched = {frozenset()}
+    for _ in range(10):
+        faults = sorted(applied.intersection(FAULTY))
+        choices = faults if faults and rng.random() < 0.8 else rng.choice((FAULTY, HARMLESS))
+        applied ^= {rng.choice(choices)}
+        versions.append(sorted(applied))
+        project.write(*applied)
+        searched.clear()
+        warm = project.verify().verdicts
+        uses_python = "helper in Python" in applied
+        code = frozenset(applied & SEARCHED_CODE)
+        if "short" in searched:
+            has_searched.add(code)
+        elif warm["short"] == "tested":
+            assert code in has_searched, versions
+            assert not uses_python, versions
+        assert warm == project.verify(is_warm=False).verdicts, versions
+
+
+@pytest.mark.parametrize("name", FAULTY)
+def test_each_faulty_edit_ends_its_verdict(name, project):
+    if before := ["helper in Python"] if name == "faulty Python" else []:
+        project.write(*before)
+        assert project.verify().verdicts == VERDICTS
+    project.write(*before, name)
+    broken = EDITS[name].breaks
+    assert project.verify().verdicts[broken] != VERDICTS[broken]
+
+
+@pytest.mark.parametrize(
+    ("name", "handlers"),
+    [("comment", set()), ("writer", {"book"}), ("helper of a writer", {"visit"})],
+)
+def test_only_the_edited_handlers_are_translated(name, handlers, project, monkeypatch):
+    translated, translate = set(), steps.translate_some_steps
+
+    def noted(*args):
+        found = translate(*args)
+        translated.update(step.name for step in found[1:])
+        return found
+
+    monkeypatch.setattr("somac.prove.edits.recheck.translate_some_steps", noted)
+    monkeypatch.delattr(program_model, "translate_steps")
+    project.write(name)
+    run = project.verify()
+    assert (run.verdicts, run.has_reused, translated) == (VERDICTS, True, handlers)
+
+
+@pytest.mark.parametrize(("name", "is_searched"), [("writer", False), ("searched writer", True)])
+def test_a_search_runs_again_only_for_its_own_code(name, is_searched, project, searched):
+    project.write(name)
+    assert project.verify().verdicts == VERDICTS
+    assert ("short" in searched) == is_searched
+
+
+def test_reused_findings_follow_their_lines(project):
+    project.write("comment")
+    warm, cold = project.verify(), project.verify(is_warm=False)
+    assert warm.has_reused
+    assert [(x.sentence, x.remarks) for x in warm.findings] == [
+        (x.sentence, x.remarks) for x in cold.findings
+    ]
+    assert "main.cell:35" in repr([x.remarks for x in warm.findings])
+
+
+def test_a_damaged_record_gives_a_cold_run(project):
+    stored = json.loads(project.stored)
+    [record] = (value for key, value in stored.items() if key.startswith("the results of"))
+    record[2] = record[2][:-40]
+    project.stored = json.dumps(stored)
+    run = project.verify()
+    assert (run.verdicts, run.has_reused) == (VERDICTS, False)
+
+
+@pytest.mark.parametrize("value", [os.system, eval, ProgramExplorer, Unpacker])
+def test_the_cache_can_name_only_plain_data(value):
+    with pytest.raises(Outdated):
+        Unpacker({}, [])(base64.b64encode(pickle.dumps(value)).decode())
