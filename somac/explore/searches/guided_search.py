@@ -11,10 +11,9 @@ starts afresh.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from decimal import Decimal
 from functools import partial
 from random import Random
 from typing import NamedTuple
@@ -56,8 +55,6 @@ BATCHES = 0.04
 """The share of the walks that call handlers for many ids."""
 SWEEPS = 0.1
 """The share of the walks that call one handler with all its candidate values."""
-RIVALS = 0.1
-"""The share of the walks from a trace with one id that first add a second client to it."""
 CONTESTS = 4
 """The traces to each path through a handler that are repeated with a second user, per epoch."""
 RESTARTS = 0.25
@@ -80,10 +77,6 @@ LARGE = 0.2
 """The share of the walks that try large numbers first. With small ones, limits are met sooner."""
 WIDENING = 0.25
 """The probability that a walk uses one more id than the trace that leads to its start."""
-ECHOED = 0.25
-"""The probability that other users repeat the successful call of a signed-in one."""
-REPEATED = 0.6
-"""The probability of varying the successful call of a handler that nearly always fails."""
 UNLIKELY = 0.2
 """The probability of making a call in a state unlike those in which it has committed."""
 PREPARED = 0.5
@@ -140,7 +133,6 @@ class GuidedSearch:
         self._contested: dict[int, Visit] = {}
         """The calls of users in the last walk that a rival will repeat, by the code they ran."""
         self._contests: Counter[int] = Counter()
-        self._list_sizes: set[tuple[EntryPoint, int]] = set()
         self._seeds: list[Trace] = []
         self._varied: set[str] = set()
         """The kinds of steps in the seeds of which variations have been tried."""
@@ -297,8 +289,6 @@ class GuidedSearch:
         if entries and rng.random() < BATCHES:
             self._batch(rng.choice((visit, self._root)), entries)
             return
-        if visit.width == 1 and rng.random() < RIVALS:
-            visit = self._with_rival(visit.trace())
         writers = self._entries(target.writers) if target else []
         if entries and rng.random() < SWEEPS:
             self._sweep(visit, rng.choice(writers or entries))
@@ -356,30 +346,6 @@ class GuidedSearch:
             is_useful = supplied & self._missing_features(entry, visit)
             if is_useful and not self._missing_features(other, visit):
                 visit = self._call(visit, node, other) or visit
-        return visit
-
-    def _with_rival(self, trace: Trace) -> Visit:
-        """Replay `trace`, and repeat its calls at once with a second id for some parameters.
-
-        Two clients then pass the same checks before either acts, which is how most races begin.
-        """
-        rng = self._rng
-        model = self._model
-        visit = self._root
-        self._width = 2
-        self._sampler.ids = IDS[: self._width]
-        renamed: dict[str, bool] = defaultdict(lambda: rng.random() < 1 / 2)
-        for event in trace:
-            events = [event]
-            if entry := model.actions.entry_point_of(event):
-                pairs = zip(entry.info.given.params, event.args, strict=True)
-                args = tuple(
-                    IDS[1] if arg == IDS[0] and renamed[name] else arg for name, arg in pairs
-                )
-                events.append(replace(event, args=args))
-            for variant in events:
-                self._attempts += 1
-                visit = self._repeat(visit, variant) or visit
         return visit
 
     def _with_rival_user(self, last: Visit) -> None:
@@ -470,7 +436,7 @@ class GuidedSearch:
     def _call(self, visit: Visit, node: int, entry: EntryPoint) -> Visit | None:
         """Call a handler with up to `TRIES` random argument lists, until one changes the state.
 
-        Return the resulting visit, or None. A success may be followed by a similar call.
+        Return the resulting visit, or None.
         """
         facts = self._model.facts(visit.state, node)
         tries = TRIES if entry.domains else 1  # Without parameters, all calls are the same.
@@ -499,34 +465,9 @@ class GuidedSearch:
                 self._needs[entry] = self._needs.get(entry, visit.features) & visit.features
                 written = self._features.of(self._model.facts(reached.state, node) - facts)
                 self._supplies[entry] = self._supplies.get(entry, written) & written
-                self._sweep_numbers(visit, node, entry, args)
                 break
         self._rates[entry].add(reached is not None)
-        if (
-            reached is not None
-            and len(args) > 1
-            and self._rng.random() < REPEATED * (1 - self._rates[entry].share)
-        ):
-            reached = self._with_other_argument(reached, node, entry, args)
-        if reached is not None and entry.info.requests and self._rng.random() < ECHOED:
-            return self._by_other_users(reached, node, entry)
         return reached
-
-    def _sweep_numbers(
-        self, visit: Visit, node: int, entry: EntryPoint, args: tuple[object, ...]
-    ) -> None:
-        """Try each candidate number in the first call that commits with a List of some size.
-
-        Several valid items are rare, and so is an amount that cannot be divided among them.
-        """
-        size = max((len(set(map(repr, arg))) for arg in args if type(arg) is list), default=0)
-        if size < 2 or (entry, size) in self._list_sizes:
-            return
-        self._list_sizes.add((entry, size))
-        for index, values in enumerate(entry.domains):
-            for number in (value for value in values or () if type(value) in (int, float, Decimal)):
-                action = self._sampler.call(entry, (*args[:index], number, *args[index + 1 :]))
-                self._try_call(visit, node, action)
 
     def _newest_rows(self, visit: Visit, node: int) -> State:
         """Return the last written row of each table, so that an id and its owner go together."""
@@ -539,42 +480,6 @@ class GuidedSearch:
                 newest.setdefault(self._world.facts[number].table, number)
             remaining &= earlier
         return remaining.union(newest.values())
-
-    def _with_other_argument(
-        self, visit: Visit, node: int, entry: EntryPoint, args: tuple[object, ...]
-    ) -> Visit:
-        """Repeat a successful call with one change, such as a second item for the same order."""
-        for _ in range(TRIES):
-            others = self._sampler.arguments(entry, self._model.facts(visit.state, node))
-            for index in reversed(range(len(args))):
-                if others[index] == args[index]:
-                    continue
-                action = self._sampler.call(
-                    entry, (*args[:index], others[index], *args[index + 1 :])
-                )
-                if reached := self._try_call(visit, node, action):
-                    return reached
-        return visit
-
-    def _by_other_users(self, visit: Visit, node: int, entry: EntryPoint) -> Visit:
-        """Repeat the last call as some other users, who compete for the same row."""
-        event = visit.event
-        actions = self._model.actions
-        assert event is not None
-        keys = self._world.keys(self._model.facts(visit.state, node))
-        # A stored key as long as this user's name may be another user's.
-        similar_keys = (
-            name for name in keys if len(name) == len(event.user) and not name.isdecimal()
-        )
-        users = [
-            name
-            for name in dict.fromkeys((*self._sampler.ids, *similar_keys))
-            if name != event.user
-        ]
-        for user in self._rng.sample(users, min(len(users), TRIES)):
-            if action := actions.call_of(replace(event, user=user)):
-                visit = self._try_call(visit, node, action) or visit
-        return visit
 
     def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
         """Take an action with random outcomes. Return None if it changes nothing."""

@@ -113,7 +113,7 @@ class EditedModel(ProgramModel):
         checked: set[object] = set()
         for group in self.earlier.groups:
             facts = [replace(x, is_given=(x.statement, x.is_rejected) in checked) for x in group]
-            goals = [fact for fact in facts if not fact.is_given and fact.scope != "loops"]
+            goals = [fact for fact in facts if not fact.is_given]
             if not self._preserves(edited, facts, goals, new_solver):
                 return False
             checked.update((goal.statement, goal.is_rejected) for goal in goals)

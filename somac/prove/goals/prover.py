@@ -194,7 +194,6 @@ class Prover:
 
     def _with_own_lemmas(self) -> Outcomes:
         """Use only lemmas about the tables of a rule. In a large program, they cost far less."""
-        yield from self._round(self._with_neighbours, self._pursued())
         goals = [prop for prop in self._pursued() if prop in self._goals]
         for cone in dict.fromkeys(self._lemmas.own_cone(prop.tables) for prop in goals):
             with self._for_lemmas(cone):
@@ -233,12 +232,10 @@ class Prover:
         if self._effort >= Effort.CHEAP_FACTS and self._pursued():
             while helpers := self._enlist_helpers():
                 yield from self._round(self._alone, helpers)
-            yield from self._round(self._with_neighbours, self._pursued())
         if self._effort >= Effort.CHEAP_FACTS and (cones := self._open_cones()):
             with self._for_lemmas(frozenset().union(*cones)):
                 self._lemmas.establish(cones, self._new_solver)
             self._unique = list(unique_facts(self._context, frozenset().union(*cones)))
-            yield from self._round(self._with_neighbours, self._pursued())
             yield from self._round(self._with_lemmas, self._pursued())
             yield from self._without_violated(search)
             yield from self._with_relations(search)
@@ -352,22 +349,6 @@ class Prover:
 
     def _alone(self, prop: Property, solver: Solver) -> Outcome:
         return self._attempt(prop, [], solver)
-
-    def _with_neighbours(self, prop: Property, solver: Solver) -> Outcome:
-        """Use the foreign keys and proved rules about the same tables, in small queries."""
-        keys = {other.number for other in (*self._open, *self._spare) if other.is_foreign_key}
-        neighbours = [
-            fact
-            for fact in self._helpers(prop)
-            if fact.tables <= prop.tables and not fact.term.height
-            if fact.is_given or (fact.is_rejected and fact.rule in keys)
-        ]
-        if not neighbours:
-            return self._open[prop]
-        ids = (name for name in self._cone(prop, 1) if self._tables[name].kind == "ids")
-        tables = prop.tables.union(ids)
-        lemmas = [x for x in self._given(prop) if x.tables <= tables and _is_plain(x)]
-        return self._attempt(prop, [*neighbours, *lemmas], solver)
 
     def _attempt(
         self,

@@ -12,10 +12,9 @@ from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE, HAS
 from ..memory_model.tables import RowTypes, Table
-from ..memory_model.values import EXACT, STRING, Value
+from ..memory_model.values import EXACT, Value
 from ..smt import terms as t
 from ..smt.terms import ITEM, ONE, TRUE, ZERO, Path, Term
-from ..symbolic.axioms import id_in
 from ..symbolic.execution import stored_row
 from ..symbolic.steps import Step
 from .properties import KEY
@@ -44,15 +43,6 @@ class Location(NamedTuple):
         """The number, or zero if there is none."""
         return t.ite(self.has_number, self.value.only(*EXACT).number, ZERO)
 
-    @property
-    def has_key(self) -> Term:
-        return t.and_(self.exists, self.value.is_(STRING, v.INT))
-
-    @property
-    def as_key(self) -> Term:
-        number = t.text(self.value.only(v.INT).number)
-        return t.ite(self.value.is_(STRING), self.value.atom, number)
-
 
 class FactFinder:
     """Collects how the steps of a program use its tables, and proposes facts about them.
@@ -71,7 +61,6 @@ class FactFinder:
         self._has_other_keys: set[str] = set()
         self._siblings: set[tuple[str, str]] = set()
         self._written: dict[tuple[str, Path], dict[Term, None]] = {}
-        self._targets: dict[tuple[str, Path], dict[str, None]] = {}
         for step in self._steps:
             self._study(step)
 
@@ -89,24 +78,14 @@ class FactFinder:
             if key.op == "constant":
                 for name in names:
                     self._constant_keys.setdefault(name, {})[key] = None
-            for leaf in leaves(key):
-                if t.has_role(leaf, "column"):
-                    self._targets.setdefault((leaf.data.name, leaf.data.path), {}).update(names)
         for write in (write for write in now.writes if write.value is not None):
             if write.key is None or write.key.op != "constant":
                 self._has_other_keys.add(write.table.name)
             for path in self._paths(write.table):
                 value = v.descend(write.value or v.NULL, path, ())
-                location = (
-                    write.table.name,
-                    path,
-                )
-                written = self._written.setdefault(location, {})
-                for leaf in (*leaves(value.atom), *leaves(value.number)):
+                written = self._written.setdefault((write.table.name, path), {})
+                for leaf in leaves(value.number):
                     written.update(dict.fromkeys((leaf, *compared.get(leaf, ()))))
-                if value.may_be(STRING, v.INT):
-                    key = value.atom if value.may_be(STRING) else t.text(t.floor(value.number))
-                    self._targets.setdefault(location, {}).update(users.get(key, {}))
 
     def _paths(self, table: Table) -> list[Path]:
         own = (symbol.path for symbol in self._read if symbol.name == table.name)
@@ -122,7 +101,6 @@ class FactFinder:
 
     def facts(self, names: Collection[str]) -> list[Fact]:
         """Return facts about these tables, the most promising first."""
-        rules = [self._rule]
         tables = [self._tables[name] for name in names if self._types.at(self._tables[name], ())]
         rows = [(table, key) for table in tables for key in self._keys(table)]
         locations = [location for table, key in rows for location in self._locations(table, key)]
@@ -134,37 +112,17 @@ class FactFinder:
         ]
         pairable = [
             *(fact for table, key in rows for fact in row_tests(table, key, self._types)),
-            *_of_conditions(rules),
-            *(fact for location in locations for fact in self._of_content(location)),
-            *(fact for location in locations for fact in self._of_reference(location, names)),
+            *_of_conditions([self._rule]),
             *_of_conditions(conditions),
             *self._of_siblings(locations),
         ]
         ranges = [fact for location in locations for fact in self._of_range(location)]
-        ranges += self._of_ids(tables, locations)
-        others = [
-            *(fact for table in tables for fact in item_signs(self._types, table)),
-            *_of_totals(rules, locations, rows),
-        ]
+        others = [fact for table in tables for fact in item_signs(self._types, table)]
         in_pairs = dict.fromkeys(pairable, True)
         found = {term: False for term in ranges if term not in in_pairs} | in_pairs
         found |= {term: False for term in others if term not in found}
         facts = (Fact(term, pairs) for term, pairs in found.items() if term.op != "constant")
         return [fact for fact in facts if all(name in names for name in fact.tables)]
-
-    def _of_content(self, location: Location) -> Iterator[Term]:
-        value, written = location.value, self._written.get((location.table.name, location.path), {})
-        if value.may_be(v.BOOL):
-            yield from _both_polarities(t.and_(location.exists, value.is_(v.BOOL)), value.truth)
-        if value.may_be(v.UNIT) and len(value.cases) > 1:
-            yield from _both_polarities(location.exists, value.is_(v.UNIT))
-        if value.may_be(STRING, v.VARIANT):
-            exists = t.and_(location.exists, value.is_(STRING, v.VARIANT))
-            for term in written:
-                if term.op == "constant" and term.sort == "String" and term is not t.EMPTY:
-                    yield from _both_polarities(exists, t.eq(value.atom, term))
-        if location.is_number:
-            yield from _both_polarities(location.has_number, t.eq(value.number, ZERO))
 
     def _of_range(self, location: Location) -> Iterator[Term]:
         value = location.value
@@ -192,49 +150,12 @@ class FactFinder:
             tests.append(t.not_(t.eq(t.remainder(value.number, t.number(unit)), ZERO)))
         yield from (t.and_(location.has_number, test) for test in tests)
 
-    def _of_reference(self, location: Location, names: Collection[str]) -> Iterator[Term]:
-        """Yield facts about the rows whose key a place holds."""
-        if not location.value.may_be(STRING, v.INT):
-            return
-        guard, key = location.has_key, location.as_key
-        for name in self._targets.get((location.table.name, location.path), ()):
-            target = self._tables[name]
-            if name == location.table.name:
-                yield t.and_(guard, t.not_(t.eq(key, location.key)))
-            elif name in names and self._types.at(target, ()):
-                yield from (t.and_(guard, fact) for fact in row_tests(target, key, self._types))
-                for other in self._locations(target, key, guard):
-                    if location.table.name in self._targets.get((name, other.path), ()) or (
-                        other.value.may_be(STRING) and not other.path
-                    ):
-                        points_back = t.and_(other.has_key, t.eq(other.as_key, location.key))
-                        yield from _both_polarities(guard, points_back)
-                        yield t.and_(other.exists, t.not_(points_back))
-                    if not other.is_number:
-                        continue
-                    for own in self._locations(location.table, location.key):
-                        if own.is_number:
-                            yield from _orders(
-                                t.and_(guard, own.has_number), own.amount, other.amount
-                            )
-
     def _of_siblings(self, locations: list[Location]) -> Iterator[Term]:
         """Yield comparisons of two numbers under the same key."""
         for a, b in combinations((location for location in locations if location.is_number), 2):
             is_related = (a.table.name, b.table.name) in self._siblings
             if (a.key is b.key and is_related) or not (a.key.free or b.key.free):
                 yield from (t.lt(a.amount, b.amount), t.lt(b.amount, a.amount))
-
-    def _of_ids(self, tables: list[Table], locations: list[Location]) -> Iterator[Term]:
-        """Yield the facts that a key, or a reference, has an id that `next_id` may still return."""
-        for ids in (table for table in tables if table.kind == "ids"):
-            for table in tables:
-                yield t.and_(BEFORE.has(table.name, KEY), t.not_(BEFORE.has(ids.name, id_in(KEY))))
-            for location in locations:
-                if self._targets.get((location.table.name, location.path)):
-                    yield t.and_(
-                        location.has_key, t.not_(BEFORE.has(ids.name, id_in(location.as_key)))
-                    )
 
 
 def item_signs(types: RowTypes, table: Table) -> Iterator[Term]:
@@ -290,23 +211,6 @@ def row_tests(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
         yield from (t.eq(state, t.string(name)) for name in table.states)
     elif table.kind != "ids":
         yield from _both_polarities(TRUE, has)
-
-
-def _of_totals(
-    rules: Sequence[Term], locations: list[Location], rows: list[tuple[Table, Term]]
-) -> Iterator[Term]:
-    """Yield the bounds of the rules, tightened by what a table holds in reserve."""
-    position = t.variable("row")
-    reserves = [t.ite(BEFORE.has(table.name, KEY), ONE, ZERO) for table, key in rows if key is KEY]
-    reserves += (
-        location.amount for location in locations if location.is_number and location.key is KEY
-    )
-    for bound in t.subterms(rules):
-        if bound.op == "<=" and bound.free <= {KEY} and is_about_state(bound):
-            for reserve in reserves:
-                total = t.total(position, t.substitute(reserve, KEY, position))
-                extra = reserve if bound.free else total
-                yield t.and_(_guard(bound), t.lt(bound.args[1], t.add(bound.args[0], extra)))
 
 
 def _of_conditions(conditions: Sequence[Term]) -> Iterator[Term]:

@@ -74,7 +74,7 @@ class Lemmas:
     def establish_own(self, names: frozenset[str], new_solver: NewSolver) -> None:
         """Try the guesses that need no other tables. A wider cone tries the refuted ones again."""
         writers = _writers(self.steps, names)
-        rows = (x for x in row_facts(self._context, self.steps, names) if x.scope == "states")
+        rows = row_facts(self._context, self.steps, names)
         guesses = [variant for guess in rows for variant in across_loops(guess, writers)]
         guesses += visit_facts(self._context.types, writers, names)
         refuted = dict(self.refuted)

@@ -41,10 +41,9 @@ class Fact:
     both to be `pairable`. No transaction commits with a fact that `is_rejected`, and one that
     `is_given` is already proved never to hold. A fact with a `home` is about a row of that table.
 
-    The scopes "changes" and "loops" also see the state before the transaction, the latter only at
-    the heads of loops. Stored data needs validation only for "states": "unique" has its own.
-    A fact with a `loop` is about the head of only that loop. A lemma need not hold at the heads of
-    the loops in `waived`.
+    The scope "changes" also sees the state before the transaction. Stored data needs validation
+    only for "states": "unique" has its own. A fact of the scope "loops" is about the head of its
+    `loop`. A lemma need not hold at the heads of the loops in `waived`.
     """
 
     term: Term
@@ -73,8 +72,8 @@ class Fact:
         """Return whether the lemma of this fact is required and assumed at a checkpoint."""
         if self.loop:
             return self.loop == point.loop
-        if point.tables is None or (self.scope == "loops" and not point.loop):
-            return self.scope != "loops"
+        if point.tables is None:
+            return True
         return point.loop not in self.waived and not self.tables.isdisjoint(point.tables)
 
     @cached_property
@@ -109,7 +108,7 @@ class Fact:
             return point.rebase(self.term) if point.rebase and self.concerns(point) else t.FALSE
         state = point.state
         found = self.term if self.tables.isdisjoint(state.layers) else state.resolve(self.term)
-        return point.origin.as_origin(found) if self.scope in ("changes", "loops") else found
+        return point.origin.as_origin(found) if self.scope == "changes" else found
 
 
 def mask_of(indexes: Iterable[int]) -> int:

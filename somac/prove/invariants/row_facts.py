@@ -17,7 +17,7 @@ from ...resolve.code.jobs import is_outside
 from ..limits import SPELLINGS
 from ..memory_model import values as v
 from ..memory_model.context import Context
-from ..memory_model.state import BEFORE, ORIGIN
+from ..memory_model.state import BEFORE
 from ..memory_model.tables import Table
 from ..memory_model.type_paths import row_type, variants_of
 from ..smt import terms as t
@@ -68,7 +68,6 @@ def row_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -
     }
     tables = [table for table in tables if table not in unread]
     flows = Flows(context, steps, tables)
-    looped = {x for step in steps for point in step.run.now.assumed for x in point.tables or ()}
     found: list[Fact] = []
     for table in (table for table in tables if table.kind not in ("ids", "taken")):
         has = BEFORE.has(table.name, KEY)
@@ -78,9 +77,6 @@ def row_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -
             *item_signs(context.types, table),
         )
         found += (Fact(t.and_(has, one), home=table.name) for one in guesses)
-        if table.name in looped:
-            for change in flows.changes(table):
-                found.append(Fact(change, home=table.name, scope="loops"))
     return list({one.term: one for one in found if one.term is not t.FALSE}.values())
 
 
@@ -356,15 +352,6 @@ class Flows:
                     yield from (t.and_(t.eq(tag, t.string(name)), test) for test in tests)
         for places in self._places:
             yield t.not_(has_places(column, places))
-
-    def changes(self, table: Table) -> Iterator[Term]:
-        """Yield the facts that a row is gone since the transaction began, or a field differs."""
-        old, has = BEFORE.arbitrary([table.name], ORIGIN).resolve, BEFORE.has(table.name, KEY)
-        yield t.and_(old(has), t.not_(has))
-        fields = (at.value for at in self._locations[table] if at.path)
-        others = (part for value in fields for part in (value.truth, value.identity))
-        for column in (*(x for x, at in self._columns.items() if at.table is table), *others):
-            yield t.and_(old(has), has, t.not_(t.eq(column, old(column))))
 
 
 def _is_plausible(reference: _Reference) -> bool:
