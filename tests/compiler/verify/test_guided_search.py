@@ -4,6 +4,7 @@ import pytest
 
 from somac.explore import SearchBudget, explore
 from somac.explore.model.slicing import Slicer
+from somac.explore.searches.guided_search import GuidedSearch
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
@@ -165,6 +166,30 @@ OPENS = """cell test Given {
 )
 def test_the_calls_and_writes_of_tests_lead_to_starting_points(tests, status):
     assert first_finding(SAFE + tests, 100).status == status
+
+
+BEHIND_A_PASSWORD = """cell Orders {
+    memory { counts: Map<String, Int> [persistent] }
+    rule "at most one" for n in counts { n <= 1 }
+    on order(word: String, items: List<String>) {
+        require sha256(word) == sha256("open" + "sesame") else 403 "no"
+        ORDER
+    }
+    on _send(item: String) [outside] { http_request("POST", "https://mail.example") }
+    on _send_failed(item: String, error: Map) { counts.set(item, 2) }
+}
+test "t" { order("opensesame", ["a"])  advance_clock(1s) }
+"""
+
+
+@pytest.mark.parametrize(
+    "order",
+    ["for item in items { counts.set(item, len(items)) }", "later _send(items[0])"],
+    ids=["a repeated item", "a failed request"],
+)
+def test_the_steps_of_tests_are_varied_before_any_walk(order, monkeypatch):
+    monkeypatch.setattr(GuidedSearch, "_run_turn", lambda search: search._model.props.clear())
+    assert first_finding(BEHIND_A_PASSWORD.replace("ORDER", order), 100).status == "fail"
 
 
 GROUPS = """cell type Member { group: Int, user: String, balance: Decimal }
