@@ -44,6 +44,7 @@ def grow(folder, modules):
         raise ValueError(f"the number of modules must be from 0 to {len(NOUNS)}, not {modules}")
     folder = Path(folder)
     write_base(folder)
+    (folder / "main.access.toml").unlink()  # It describes only the base.
     shutil.copytree(HERE / "product", folder, dirs_exist_ok=True)
     _replace(folder / "main.cell", "use lib::orgs\n", "use lib::orgs\nuse erp\n")
 

@@ -164,6 +164,8 @@ STEPS = {
 def measure(step, soma, project):
     with chdir(project):
         os.environ["SOMA_CACHE_DIR"] = str(CACHE.resolve())
+        if step.startswith("verify") and not Path("main.access.toml").exists():
+            run(soma, "access", "--write")
         return STEPS[step](soma)
 
 
