@@ -13,6 +13,7 @@ from ..access.table_file import WRITE_COMMAND
 from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
 from ..manifest import Manifest
+from ..prove.budget import WorkBudget
 from ..resolve.access.policies import RowPolicy
 from ..resolve.access.unchecked_code import routes_using, unchecked_operations
 from ..verify.access_file import line_text
@@ -28,7 +29,7 @@ from ..verify.access_table import (
 )
 from ..verify.logic.model_cache import ModelCache
 from ..verify.results.finding_messages import LISTED
-from ..verify.results.findings import TESTED, VIOLATED, Finding
+from ..verify.results.findings import INCONCLUSIVE, TESTED, VIOLATED, Finding
 
 if TYPE_CHECKING:
     from .policy_verdicts import ShownAccess
@@ -40,6 +41,7 @@ WEAKER_CHECK = (
     f" replace it with `{WRITE_COMMAND}`"
 )
 _UNCHANGED = "it has no new entry; conditions were not compared"
+_OVER_BUDGET = "the budget has ended before all routes were compared with this file of format 1"
 
 
 class LabelComparison:
@@ -50,24 +52,28 @@ class LabelComparison:
         self._recorded = recorded
         self._file = file
         self._current: AccessTable | None = None
+        self._is_partial = False
 
-    def decide(self, manifest: Manifest, cache: ModelCache | None) -> str:
+    def decide(self, manifest: Manifest, cache: ModelCache | None, budget: WorkBudget) -> str:
         """Find the labels of the program. Return why that has failed, or ""."""
         from ..prove.access.table import access_table  # imports the prover
         from ..prove.smt.reply_cache import ReplyCache
         from ..prove.smt.solver import SolverError
 
         replies = ReplyCache(cache, "access")
+        replies.budget = budget
         try:
             self._current = access_table(self._program, manifest, replies)
         except SolverError as error:
             return f"cannot decide the access table: {error}"
         replies.save()
+        self._is_partial = not budget.left
         return ""
 
     def accounts_for(self, access: ShownAccess) -> bool:
         """Return whether the table has a demonstrated access. If it is new, that is a failure."""
-        return any(self._shows(access, entry) for entry in self._current or self._recorded)
+        entries = self._recorded if self._is_partial else self._current or self._recorded
+        return any(self._shows(access, entry) for entry in entries)
 
     def _shows(self, access: ShownAccess, entry: Entry) -> bool:
         if entry.slot != slot_names(self._program)[id(access.slot)]:
@@ -84,7 +90,7 @@ class LabelComparison:
 
     def routes_around(self, policy: RowPolicy) -> list[str] | None:
         """Return the routes that have an entry for an operation of a policy, if that is known."""
-        if self._current is None or policy.is_open:
+        if self._current is None or self._is_partial or policy.is_open:
             return None
         slot = slot_names(self._program).get(id(policy.slot))
         own = (x for x in self._current if x.slot == slot and x.operation in policy.operations)
@@ -97,6 +103,9 @@ class LabelComparison:
         if gains := self._current.beyond(self._recorded):
             first, *others = self._gain_findings(AccessTable(gains), shown)
             return [replace(first, verdict=VIOLATED), *others]
+        if self._is_partial:
+            remarks = (("continue", "soma access --check"),)
+            return [Finding("warning", _OVER_BUDGET, verdict=INCONCLUSIVE, remarks=remarks)]
         findings = [Finding("pass", _UNCHANGED, extent=_UNCHANGED, verdict=TESTED)]
         if losses := AccessTable(self._recorded.beyond(self._current)).lines():
             sentence = f"{self._file} allows more than the program: {line_text(losses[0])}"

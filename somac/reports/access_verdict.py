@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -15,6 +16,7 @@ from ..frontend.program import Program
 from ..frontend.source import Source, Span
 from ..input_files import access_path
 from ..manifest import Manifest
+from ..prove.budget import WorkBudget
 from ..resolve.access.policies import RowPolicy, policies_of
 from ..resolve.access.policy_gaps import bypassing_routes
 from ..resolve.access.rights import client_handlers
@@ -60,9 +62,10 @@ class AccessReview:
         else:
             self._table = recorded
 
-    def decide(self, manifest: Manifest, cache: ModelCache | None) -> None:
+    def decide(self, manifest: Manifest, cache: ModelCache | None, limit: float = math.inf) -> None:
+        """Compare the program with its file. The `limit` is the budget for one with labels."""
         if self._labels:
-            self._problem = self._labels.decide(manifest, cache)
+            self._problem = self._labels.decide(manifest, cache, WorkBudget(limit))
         elif self._table:
             current = table_of(self._program, manifest)
             self._changes = changes_since(self._table, current, self._program, manifest)

@@ -150,9 +150,11 @@ class LivenessProofs:
         from ..prove.edits.recheck import CONTROL
 
         tables = {CONTROL, *self.model.guessed_tables}
-        for verdicts, diagnostics in self.decided.values():
+        for at, (verdicts, diagnostics) in self.decided.items():
             if diagnostics or any(x.inconclusive or not x.passed for x in verdicts):
-                tables.update(self.model.context.tables.by_name)
+                effective = self._machines[at].effective
+                assert effective is not None
+                tables.update(self.model.tables_near(effective.owner.cell))
         return frozenset(tables)
 
     def _decide(self, at: int) -> None:

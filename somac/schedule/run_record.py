@@ -110,7 +110,7 @@ class RunRecord:
     def _slice(self, name: str) -> list[str]:
         """Return the entry points that can influence a property."""
         rules = (x for cell in self._program.all_cells for x in sections(cell, n.DataRule))
-        handlers = self._slicer.slice(next((x for x in rules if x.name == name), None)).handlers
+        handlers = self._slicer.influencing(next((x for x in rules if x.name == name), None))
         return sorted(f"{cell}.{handler}" for cell, handler in handlers)
 
     def store(

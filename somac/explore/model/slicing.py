@@ -15,7 +15,7 @@ from ...frontend.ast_walk import walk
 from ...frontend.base.lazy_dataclass import Frozen
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.row_rules import change_of
-from ...frontend.program import LIVE_KINDS, Program, slots_of
+from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
 from ...resolve.access.policies import policies_at
 from ...resolve.access.rights import is_exempt
 from ...resolve.code.bodies import Body
@@ -119,6 +119,22 @@ class Slicer:
             if footprint.writes & watched
         )
         return Slice(rule_footprint.reads, writers, handlers, tuple(sorted(python)))
+
+    def influencing(self, rule: n.DataRule | None) -> set[tuple[str, str]]:
+        """Return the handlers of a slice, and those that decide whether their writes commit.
+
+        A commit checks the enforced rules and foreign keys, and a deletion cascades along those.
+        """
+        rules = (x for cell in self._graph.program.all_cells for x in sections(cell, n.DataRule))
+        checks = [self.of_rule(other).reads for other in rules if other.enforced]
+        slots = self.of_rule(rule).reads
+        while True:
+            writers = self._writers(slots)
+            used = slots.union(*(footprint.reads | footprint.writes for _, footprint in writers))
+            wider = slots.union(*(reads for reads in checks if not reads.isdisjoint(used)))
+            if wider == slots:
+                return {(body.cell.name, body.name) for body, _ in writers}
+            slots = wider
 
     def leading_to(self, body: Body, *slots: str) -> set[tuple[str, str]]:
         """Return a handler, those that enqueue it, and those that prepare its data or `slots`."""

@@ -9,6 +9,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import sections
 from ...resolve.code.effects import effects_of
+from ..budget import OutOfBudget
 from ..invariants.descriptions import Model
 from ..invariants.properties import KEY, Property, properties_of
 from ..limits import REFERENCE_DEPTH
@@ -39,7 +40,7 @@ def closed(term: Term) -> Term:
 class Query:
     """A formula, and further `terms` that the questions about it may use or negate.
 
-    Its methods raise SolverError if the solver cannot decide a question.
+    Its methods raise SolverError if the solver cannot decide a question, and OutOfBudget.
     """
 
     def __init__(
@@ -71,6 +72,8 @@ class Query:
 
     def may_hold(self, true: Iterable[Term] = (), false: Iterable[Sequence[Term]] = ()) -> bool:
         """Return whether all of `true` can hold, while each group in `false` has a false term."""
+        if not self._solver.budget.left:
+            raise OutOfBudget
         groups = (f"(not {self._conjunction(group)})" for group in false)
         outcome = self._solver.check(f"(and {self._conjunction(true)} {' '.join(groups)})")
         if outcome == "unknown":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import cache, partial
 
 from ...frontend import nodes as n
@@ -28,6 +29,7 @@ from ...verify.access_table import (
     route_name,
     slot_names,
 )
+from ..budget import OutOfBudget
 from ..smt.solver import Script, Solver, SolverError
 from ..symbolic.execution import Unmodelled
 from ..symbolic.steps import Step, job_steps, start_hook_of, transactions_of
@@ -41,14 +43,26 @@ from .traces import trace_of
 def access_table(
     program: Program, manifest: Manifest, new_solver: Callable[[], Solver] = Solver
 ) -> AccessTable:
-    """Return the table of a program that passes `check`. Raises SolverError if z3 is missing."""
+    """Return the table of a program that passes `check`. Raises SolverError if z3 is missing.
+
+    If the solver's budget is used up, the table has only the entries that were found before.
+    """
     context, solver = AccessContext(program, manifest), new_solver()
     solver.load(Script(), [])
     solver.check("true")  # Without z3, every entry would be undecided.
+    entries: list[Entry] = []
+    with suppress(OutOfBudget):
+        entries += _solved_entries(context, solver)
+    return AccessTable([*entries, *_copy_entries(program)], slot_names(program).values())
+
+
+def _solved_entries(context: AccessContext, solver: Solver) -> Iterator[Entry]:
+    program = context.program
     steps, trace = list(_steps(context)), cache(partial(trace_of, context))
     facts, names = RowFacts(context, steps, trace, solver), slot_names(program)
     policies = PolicyGrants(context, facts, solver)
-    entries = [*_role_entries(program, policies), *_policy_entries(context, policies)]
+    yield from _role_entries(program, policies)
+    yield from _policy_entries(context, policies)
     routes = {id(body.root) for body in client_handlers(program)}
     for step in steps:
         if (route := step.body) is None or id(route.root) not in routes:
@@ -57,10 +71,7 @@ def access_table(
         if any(unchecked_operations(program, [route], is_system=False)):
             excesses = RouteGrants(route, trace(step), facts, solver).excesses()
             for slot, operation, grant, node in excesses:
-                entries.append(
-                    Entry(route_name(route), names[id(slot)], operation, grant, node.span)
-                )
-    return AccessTable([*entries, *_copy_entries(program)], names.values())
+                yield Entry(route_name(route), names[id(slot)], operation, grant, node.span)
 
 
 def _steps(context: AccessContext) -> Iterator[Step]:

@@ -146,7 +146,7 @@ class LivenessModel:
         self.rules, self.steps, self._solver = model.properties, model.steps, solver
         self.entries = [*transactions_of(context, model.validates), *job_steps(context)]
         self._excluded_keys: dict[Term, list[Fact]] = {}
-        self._lemmas_of = model.lemmas
+        self._lemmas_of, self._cones = model.lemmas, model.cones
         self.is_first_attempt = False
         self.guessed_tables: set[str] = set()
         """The tables about which lemmas were guessed here, apart from the shared ones."""
@@ -154,6 +154,13 @@ class LivenessModel:
     def begin_costly_work(self) -> None:
         if self.is_first_attempt:
             raise NeedsMoreWork
+
+    def tables_near(self, cell: n.Cell) -> list[str]:
+        """Return the tables that the transitions of a cell read, and their cone, without ids."""
+        machines = {x.name for x in self.context.tables if x.kind == "machine" and x.cell is cell}
+        read = (x for step in self.steps if step.may_write(machines) for x in step.run.tables_read)
+        cone = self._cones.near(sorted({*machines, *read}))
+        return [name for name in cone if self.context.tables.by_name[name].kind != "ids"]
 
     def failed_rules(self, level: str | None) -> set[int]:
         """Return the numbers of the rules whose proof has been attempted in vain."""

@@ -130,6 +130,19 @@ def test_labels_are_never_called_proved_and_get_a_note():
     assert "had format 1" in call_soma("access", "--write").check().err
 
 
+def test_only_a_short_run_may_leave_the_labels_unfinished(monkeypatch):
+    record_labels()
+    MAIN.write_text(LEAKING)
+    monkeypatch.setattr("somac.schedule.order.LABEL_RESOURCES", 1)
+    summary = words(call_soma("verify").out)
+    assert "no access beyond main.access.toml (inconclusive" in summary
+    assert "continue: soma access --check" in summary
+    for command in (("verify", "--thorough"), ("access", "--check")):
+        outcome = call_soma(*command)
+        assert outcome.code == 1
+        assert "wider access through `Notes.show`" in outcome.out
+
+
 def test_the_table_assumes_no_rule():
     """A rule that is still to be proved would make the wider policy look equal."""
     record()

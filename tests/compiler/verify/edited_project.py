@@ -29,11 +29,14 @@ cell Shop {
         bans: Map<String, Bool> [persistent]
         notes: Map<String, Int> [persistent]
         words: Map<Int, String> [persistent]
+        plans: Map<String, Int> [persistent]
+        chosen: Map<Int, String> [persistent, references(_value -> plans)]
         visits: Map<String, Int> [persistent]
     }
     state order [rows(paid)] { initial: new  new -> paying -> done }
     rule "positive" for cents in paid { cents >= 0 }
     rule "short" for word in words { len(word) <= 2 }
+    rule "lower case" for plan in chosen { lowercase(plan) == plan }
     policy "own ban" [read] for (user, ban) in bans { user == caller.user }
     policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
     policy "anybody pays" for cents in paid { true }
@@ -53,6 +56,8 @@ cell Shop {
     on _cut(word: String) -> String { substring(word, 0, 2) }
     on visit(id: String) [POST "/visits"] { visits.set(id, _one()) }
     on _one() -> Int { 3 - 2 }
+    on add_plan(name: String) [POST "/plans"] { plans.set(trim(lowercase(name)), 1) }
+    on choose(plan: String) [POST "/choices"] { chosen.set(1, plan) }
     on version() [GET "/version"] { 1 }
 }
 """
@@ -114,6 +119,7 @@ EDITS = {
     "faulty new writer": Edit(
         "    on note(", '    on wipe() [POST "/wipe"] { visits.set("a", 3) }\n    on note(', "small"
     ),
+    "faulty parent": Edit("trim(lowercase(name))", "trim(uppercase(name))", "lower case"),
     "faulty type": Edit("cents: Int [ge(0)]", "cents: Int [ge(-2)]", "positive"),
     "faulty constant": Edit("FEE = 0", "FEE = 2", "positive"),
     "false rule": Edit("{ cents >= 0 }", "{ cents >= 2 }", "positive"),

@@ -70,6 +70,8 @@ VERDICTS = {
     "within size": "proved",
     "small": "proved",
     "short": "tested",
+    "lower case": "tested",
+    "chosen._value -> plans": "enforced",
     'policy "own ban"': "proved",
     'policy "admins ban"': "enforced",
     'policy "anybody pays"': "proved",
@@ -156,7 +158,7 @@ def test_reused_findings_follow_their_lines(project):
     assert [(x.sentence, x.remarks) for x in warm.findings] == [
         (x.sentence, x.remarks) for x in cold.findings
     ]
-    assert "main.cell:35" in repr([x.remarks for x in warm.findings])
+    assert "main.cell:38" in repr([x.remarks for x in warm.findings])
 
 
 def test_a_damaged_record_gives_a_cold_run(project):
