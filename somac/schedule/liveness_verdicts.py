@@ -149,7 +149,7 @@ class LivenessProofs:
             return frozenset()
         from ..prove.edits.recheck import CONTROL
 
-        tables = {CONTROL, *self.model.guessed_tables}
+        tables = {CONTROL, *self.model.lemma_tables}
         for at, (verdicts, diagnostics) in self.decided.items():
             if diagnostics or any(x.inconclusive or not x.passed for x in verdicts):
                 effective = self._machines[at].effective

@@ -148,8 +148,8 @@ class LivenessModel:
         self._excluded_keys: dict[Term, list[Fact]] = {}
         self._lemmas_of, self._cones = model.lemmas, model.cones
         self.is_first_attempt = False
-        self.guessed_tables: set[str] = set()
-        """The tables about which lemmas were guessed here, apart from the shared ones."""
+        self.lemma_tables: set[str] = set()
+        """The tables about which lemmas were proved here, apart from the shared ones."""
 
     def begin_costly_work(self) -> None:
         if self.is_first_attempt:
@@ -233,10 +233,11 @@ class LivenessModel:
     def invariants(self, facts: Sequence[Fact], steps: Sequence[Step]) -> list[Fact]:
         """Return those of the facts that none of the steps can ever make true."""
         self.begin_costly_work()
-        self.guessed_tables.update(*(fact.tables for fact in facts))
         duties = [(step, _if_checked(step, x)) for step in steps for x in step.obligations]
         with suppress(*FAILURES):
-            return Induction(self._solver, duties, facts, self.context.tables.by_name).survivors()
+            proved = Induction(self._solver, duties, facts, self.context.tables.by_name).survivors()
+            self.lemma_tables.update(*(fact.tables for fact in proved))
+            return proved
         return []
 
     def excluded_keys(self, condition: Term) -> list[Fact]:
