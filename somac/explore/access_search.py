@@ -305,7 +305,7 @@ class _Search:
         self._users = {step.call.caller.user: step.call.caller.claims for step in trace}
         for _ in range(PROBES):
             steps = list(self._calls_by_users(entry, trace, last.after - last.before))
-            for step in steps:
+            for step in (*steps, *self._with_stored_values(Focus([entry], [entry]), steps)):
                 self._detect_faults([*trace, step])
             for call in (step.call for step in steps if step.call.caller is self._stranger):
                 self._try_with_newest_keys(trace, call)
@@ -364,7 +364,7 @@ class _Search:
         max_length = len(trace) + STEPS_MAX
         for _ in range(TRIES_PER_WALK):
             steps = list(self._candidate_steps(focus, trace))
-            for step in steps:
+            for step in (*steps, *self._with_stored_values(focus, steps)):
                 self._detect_faults([*trace, step])
             if not (changes := [step for step in steps if step.after != step.before]):
                 continue
@@ -377,6 +377,23 @@ class _Search:
                 trace.append(self._with_secret(step, len(trace)) if plants_secret else step)
                 if is_first and grows:
                     self._traces.append(trace.copy())
+
+    def _with_stored_values(self, focus: Focus, steps: list[AccessStep]) -> Iterator[AccessStep]:
+        """Repeat a call of a suspect that has got furthest, with one argument from a stored row."""
+        suspect_steps = [step for step in steps if step.call.entry in focus.suspects]
+        if not suspect_steps:
+            return
+        step = min(
+            self._rng.sample(suspect_steps, len(suspect_steps)), key=lambda step: step.is_rejected
+        )
+        stored = dict.fromkeys(
+            value for row in sorted(step.before) for value in self._world.scalars(row)
+        )
+        calls = [
+            call for new in stored for call, _ in _varied(step.call, partial(_if_same_type, new))
+        ]
+        for call in self._rng.sample(calls, min(len(calls), VARIANTS)):
+            yield self._model.step(step.before, call)
 
     def _candidate_steps(self, focus: Focus, trace: list[AccessStep]) -> Iterator[AccessStep]:
         """Yield possible next steps: all background steps, or one random call by several users."""

@@ -12,7 +12,7 @@ from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE, HAS
 from ..memory_model.tables import RowTypes, Table
-from ..memory_model.values import EXACT, Value
+from ..memory_model.values import EXACT, STRING, Value
 from ..smt import terms as t
 from ..smt.terms import ITEM, ONE, TRUE, ZERO, Path, Term
 from ..symbolic.execution import stored_row
@@ -84,7 +84,7 @@ class FactFinder:
             for path in self._paths(write.table):
                 value = v.descend(write.value or v.NULL, path, ())
                 written = self._written.setdefault((write.table.name, path), {})
-                for leaf in leaves(value.number):
+                for leaf in (*leaves(value.atom), *leaves(value.number)):
                     written.update(dict.fromkeys((leaf, *compared.get(leaf, ()))))
 
     def _paths(self, table: Table) -> list[Path]:
@@ -113,6 +113,7 @@ class FactFinder:
         pairable = [
             *(fact for table, key in rows for fact in row_tests(table, key, self._types)),
             *_of_conditions([self._rule]),
+            *(fact for location in locations for fact in self._of_content(location)),
             *_of_conditions(conditions),
             *self._of_siblings(locations),
         ]
@@ -123,6 +124,20 @@ class FactFinder:
         found |= {term: False for term in others if term not in found}
         facts = (Fact(term, pairs) for term, pairs in found.items() if term.op != "constant")
         return [fact for fact in facts if all(name in names for name in fact.tables)]
+
+    def _of_content(self, location: Location) -> Iterator[Term]:
+        value, written = location.value, self._written.get((location.table.name, location.path), {})
+        if value.may_be(v.BOOL):
+            yield from _both_polarities(t.and_(location.exists, value.is_(v.BOOL)), value.truth)
+        if value.may_be(v.UNIT) and len(value.cases) > 1:
+            yield from _both_polarities(location.exists, value.is_(v.UNIT))
+        if value.may_be(STRING, v.VARIANT):
+            exists = t.and_(location.exists, value.is_(STRING, v.VARIANT))
+            for term in written:
+                if term.op == "constant" and term.sort == "String" and term is not t.EMPTY:
+                    yield from _both_polarities(exists, t.eq(value.atom, term))
+        if location.is_number:
+            yield from _both_polarities(location.has_number, t.eq(value.number, ZERO))
 
     def _of_range(self, location: Location) -> Iterator[Term]:
         value = location.value

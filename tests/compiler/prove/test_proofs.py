@@ -418,7 +418,9 @@ def test_proofs_need_no_z3_without_properties_and_ignore_the_hash_seed():
     assert b"obstacle=None" in outputs.pop()
 
 
-@pytest.mark.parametrize("name", ["claimed-twice", "leaders", "shipped", "refunds", "to-oneself"])
+@pytest.mark.parametrize(
+    "name", ["claimed-twice", "leaders", "shipped", "refunds", "to-oneself", "votes"]
+)
 def test_each_kind_of_property(name):
     assert [proof.proved for proof in proofs_of(RULES / name / "right.cell").values()] == [True]
     assert [proof.proved for proof in proofs_of(RULES / name / "bug.cell").values()] == [False]

@@ -154,7 +154,7 @@ def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name
     [
         ("chat", False),  # Only the long search reaches this one.
         pytest.param("folders", True, marks=pytest.mark.soak),
-        pytest.param("helpdesk", True, marks=pytest.mark.soak),
+        ("helpdesk", True),  # Only an argument from a stored row reaches this one.
         pytest.param("helpdesk", False, marks=pytest.mark.soak),
     ],
 )
