@@ -19,7 +19,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from somac.explore.explorer import ProgramExplorer
-from somac.explore.searches.search import SearchBudget
+from somac.explore.model.search_budget import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
 from somac.verify.data_rules import with_rules

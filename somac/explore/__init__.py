@@ -12,8 +12,21 @@ Reading order, from the lowest layer up:
 5. `explorer`, `liveness_search` and `access_search`: the entry points, which schedule the searches.
 """
 
-from .explorer import ExplorationResult as ExplorationResult
-from .explorer import explore as explore
+from typing import TYPE_CHECKING
+
+from .model.findings import ExplorationResult as ExplorationResult
 from .model.progress import ExplorationMonitor as ExplorationMonitor
-from .searches.results import PriorResults as PriorResults
-from .searches.search import SearchBudget as SearchBudget
+from .model.search_budget import SearchBudget as SearchBudget
+
+if TYPE_CHECKING:
+    from .explorer import explore as explore
+    from .searches.results import PriorResults as PriorResults
+else:
+
+    def __getattr__(name: str) -> object:
+        """Import the searches on first use, since they load the code generator and the runtime."""
+        if name not in ("explore", "PriorResults"):
+            raise AttributeError(name)
+        from . import explorer
+
+        return getattr(explorer, name)

@@ -46,12 +46,12 @@ from .model.access_model import AccessModel, AccessStep, Call
 from .model.actions import EntryPoint, tested_roles
 from .model.caller_knowledge import rows_of_test
 from .model.program_state import ModelWorld, State
+from .model.search_budget import SearchBudget
 from .model.slicing import Slicer
 from .model.trace_runner import NodeModel, Trace
 from .model.trace_step import TraceEvent
 from .searches.access_paths import AccessPaths
 from .searches.access_probes import AccessProbes
-from .searches.search import SearchBudget
 from .searches.search_schedule import ONE_NODE
 
 USERS = ("a", "b", "c")

@@ -39,7 +39,7 @@ from ..verify.selection import EVERYTHING, Selection
 
 if TYPE_CHECKING:
     from ..explore import ExplorationResult
-    from ..explore.counterexamples.counterexample_report import TracedFinding
+    from ..explore.model.findings import TracedFinding
     from ..prove.results import Obstacle, Proof
     from .policy_verdicts import PolicyVerdicts
 

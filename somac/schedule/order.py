@@ -98,7 +98,7 @@ class _Run:
         access: AccessReview,
         liveness: LivenessProofs,
     ) -> None:
-        from ..explore import SearchBudget  # imports the runtime
+        from ..explore import SearchBudget
 
         self._program, self._manifest, self._options = program, manifest, options
         self._progress, self._access, self._liveness = progress, access, liveness
@@ -125,7 +125,7 @@ class _Run:
             progress.begin(Stage.SEARCH)
             searched, proofs = of_rules()
         if self._record and self._is_worth_storing(searched):
-            self._record.store(self._rules, self._policies, self._liveness, reused)
+            self._record.store(self._rules, self._policies, self._liveness, searched, reused)
         if self._budget.is_short and (self._rules or self._policies):
             report = replace(report, is_short=True)
         selection = self._options.selection
@@ -162,9 +162,9 @@ class _Run:
 
     def _finish_rules(self, whole: WorkBudget) -> Callable[[], Results]:
         """Prove the open rules, and return a function that waits for the end of their search."""
-        from ..explore import PriorResults, explore
-
         if self._rules is None:
+            from ..explore import PriorResults, explore
+
             budget = replace(self._budget, is_short=False)
             return lambda: (explore(self._program, self._manifest, budget, PriorResults()), {})
         has_others = self._policies is not None or self._liveness.is_open
@@ -206,7 +206,7 @@ class _Run:
             return None
         self._rules, self._policies = self._new_rules(), policies
         if self._rules and results.plan:
-            self._rules.reuse(results.plan, results.proofs, results.searches)
+            self._rules.reuse(results.plan, results.proofs, results.searches, edit.search)
         self._liveness.decided.update(results.machines)
         self._progress.has_reused = True
         return results

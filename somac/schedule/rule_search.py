@@ -10,8 +10,8 @@ from decimal import Decimal
 from functools import cached_property
 
 from ..explore import ExplorationResult, PriorResults, SearchBudget
-from ..explore.counterexamples.counterexample_report import TracedFinding
 from ..explore.explorer import ProgramExplorer
+from ..explore.model.findings import TracedFinding
 from ..explore.model.input_values import NUMBERS
 from ..explore.searches.results import Candidates, Handlers, Lead
 from ..frontend import nodes as n

@@ -1,4 +1,8 @@
-"""The work on data properties: the proofs here, and the search on a second core."""
+"""The work on data properties: the proofs here, and the search on a second core.
+
+The search is imported where it runs, because a run that reuses it would spend a quarter of its time
+on those imports.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +12,7 @@ from dataclasses import replace
 from functools import partial
 
 from ..explore import ExplorationResult, SearchBudget
-from ..explore.counterexamples.counterexample_report import TracedFinding
-from ..explore.explorer import compiled_program
-from ..explore.model.properties import compared_statuses
+from ..explore.model.findings import TracedFinding
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
@@ -22,12 +24,10 @@ from ..prove.smt.workers import in_background
 from ..verify.logic.model_cache import ModelCache
 from ..verify.machines.state_graph import state_names
 from ..verify.results.findings import PROVED, VIOLATED
-from .checked_hints import with_checked_hints
 from .options import RunOptions, run_resources
 from .own_sources import with_own_sources
 from .progress import Progress, Stage
 from .proof_plan import ProofPlan, proof_plan
-from .rule_search import RuleSearch, prior_results
 
 Results = tuple[ExplorationResult, dict[str, Proof]]
 
@@ -61,6 +61,7 @@ class RuleVerification(ExitStack):
         self._options, self._progress = options, progress
         self._prover: ProgramProofs | None = None
         self._has_continued = False
+        self._earlier_search: ExplorationResult | None = None
         self.results: dict[str, Proof] = {}
         """The results so far, and in the end with their checked hints."""
         self.searches: dict[str, TracedFinding] = {}
@@ -77,12 +78,17 @@ class RuleVerification(ExitStack):
         prover.begin(self._note, required, options.lists_lemmas, skipped, tried_once)
 
     def reuse(
-        self, plan: ProofPlan, proofs: Mapping[str, Proof], searches: Mapping[str, TracedFinding]
+        self,
+        plan: ProofPlan,
+        proofs: Mapping[str, Proof],
+        searches: Mapping[str, TracedFinding],
+        whole_search: ExplorationResult | None,
     ) -> None:
-        """Take the results of an earlier run, and start the search for the other open rules."""
-        self.plan, self.searches = plan, dict(searches)
+        """Take the results of an earlier run, and start the search for what they lack."""
+        self.plan, self.searches, self._earlier_search = plan, dict(searches), whole_search
         proved = (name for name, proof in proofs.items() if proof.proved)
-        self._start_search({*plan.unsearched, *proved, *searches})
+        if whole_search is None:
+            self._start_search({*plan.unsearched, *proved, *searches})
         for proof in proofs.values():
             self._note(proof)
 
@@ -96,6 +102,9 @@ class RuleVerification(ExitStack):
         return reach
 
     def _start_search(self, skipped: Collection[str]) -> None:
+        from ..explore.explorer import compiled_program
+        from .rule_search import RuleSearch
+
         program, manifest, is_lazy = self._program, self._manifest, self._options.trusts_proofs
         if not is_lazy:
             compiled_program(program, manifest)  # Each process would otherwise do that for itself.
@@ -108,15 +117,19 @@ class RuleVerification(ExitStack):
         self._rejecting_rules = self._search.submit(RuleSearch.rejecting_rules)
 
     def violated(self) -> Collection[str]:
-        return self._first_rounds()
+        return () if self._earlier_search else self._first_rounds()
 
     def rejecting(self) -> Collection[str]:
         return self._rejecting_rules()
 
     def states(self) -> Sequence[SeenState]:
+        from .rule_search import RuleSearch
+
         return self._search.submit(RuleSearch.states)()
 
     def continue_for_unproved(self) -> None:
+        from .rule_search import RuleSearch
+
         if not self._has_continued:
             self._has_continued = True
             proved = [name for name, proof in self.results.items() if proof.proved]
@@ -132,8 +145,14 @@ class RuleVerification(ExitStack):
         If the run trusts proofs, there is no search when all are proved, and no hint may be shown.
         """
         proofs, trusts_proofs = self.proofs(budget), self._options.trusts_proofs
+        shown = {x: y for x, y in proofs.items() if y.proved or x not in self.plan.tried_once}
+        if earlier := self._earlier_search:
+            return lambda: (earlier, shown)
         if trusts_proofs and (result := _without_search(self._program, proofs)):
             return lambda: (result, proofs)
+        from .checked_hints import with_checked_hints
+        from .rule_search import RuleSearch, prior_results
+
         self.continue_for_unproved()
         known = prior_results(proofs)
         # The solver's candidates are part of the budget.
@@ -147,7 +166,7 @@ class RuleVerification(ExitStack):
             result = last_rounds()
             findings = tuple(map(self._own_finding, result.findings))
             violated = {finding.prop for finding in findings if finding.trace}
-            hinted = {x: y for x, y in proofs.items() if y.proved or x not in self.plan.tried_once}
+            hinted = shown
             if self._prover and not trusts_proofs:
                 hinted = with_checked_hints(
                     self._program, self._manifest, self._options, hinted, violated
@@ -177,6 +196,8 @@ class RuleVerification(ExitStack):
 
 def _without_search(program: Program, proofs: dict[str, Proof]) -> ExplorationResult | None:
     """Return a finding for each of the rules, or None if the search has to judge one of them."""
+    from ..explore.model.properties import compared_statuses
+
     findings = []
     for cell in program.all_cells:
         states = {x for machine in sections(cell, n.Machine)[:1] for x in state_names(machine)}

@@ -10,28 +10,31 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..explore.counterexamples.counterexample_report import TracedFinding
+from ..explore import ExplorationResult
+from ..explore.model.findings import TracedFinding
 from ..explore.model.slicing import Slicer
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..frontend.source import NOWHERE, Source
 from ..manifest import Manifest
-from ..prove.edits.code_digests import CodeDigests, code_digests
+from ..prove.edits.code_digests import CodeDigests, code_digests, entry_name
 from ..prove.edits.recheck import EditedModel, Invariant, blame, invariant_of, written_by
 from ..prove.goals.program_model import model_of
 from ..prove.memory_model.context import Context
 from ..prove.results import Proof
 from ..prove.smt.reply_cache import ReplyCache
-from ..resolve.code.effects import reads_files_or_variables
+from ..resolve.code.effects import effects_of, reads_files_or_variables
 from ..resolve.code.python_modules import python_calls
 from .liveness_verdicts import LivenessProofs, MachineVerdicts
 from .options import RunOptions
-from .policy_verification import PolicyVerification, StoredGroups
 from .proof_plan import ProofPlan
 from .rule_verification import RuleVerification
 from .stored_values import Outdated, Unpacker, pack
+
+if TYPE_CHECKING:
+    from .policy_verification import PolicyVerification, StoredGroups
 
 
 class RunResults(NamedTuple):
@@ -64,6 +67,7 @@ class _Record(NamedTuple):
     texts: Mapping[str, str]
     results: str
     groups: Mapping[str, str]
+    whole_search: str
     searches: Mapping[str, str]
     slices: Mapping[str, Sequence[str]]
     cut_off: Sequence[str]
@@ -73,11 +77,14 @@ class Edit(NamedTuple):
     """The `results` that an edit has left valid, and the `model` of the edited entry points.
 
     The policies have yet to be checked for those. Some were `cut_off` by the budget before.
+    The whole `search` for rules and failing calls is kept if it would call no edited handler, and
+    has found no failing call.
     """
 
     results: RunResults
     model: EditedModel
     cut_off: Collection[str]
+    search: ExplorationResult | None
 
 
 class RunRecord:
@@ -118,6 +125,7 @@ class RunRecord:
         rules: RuleVerification | None,
         policies: PolicyVerification | None,
         liveness: LivenessProofs,
+        search: ExplorationResult,
         reused: RunResults | None,
     ) -> None:
         """Record a run that has ended. What it has `reused` keeps its dependencies."""
@@ -136,6 +144,7 @@ class RunRecord:
             {source.path: source.text for source in self._sources()},
             pack(results),
             {name: pack(own) for name, own in groups.items()},
+            pack(search if rules and all(finding.prop for finding in search.findings) else None),
             {name: pack(finding) for name, finding in searches.items()},
             {name: self._slice(name) for name in searches},
             [name for name in groups if any(x.proof.is_over_budget for x in groups[name])],
@@ -176,14 +185,27 @@ class RunRecord:
         proofs = {x: _amended(y, results.reach[x], model) for x, y in results.proofs.items()}
         searches = self._searches(record, edited, unpack) if self._has_same_inputs(earlier) else {}
         results = results._replace(invariant=invariant, proofs=proofs, searches=searches)
-        return Edit(results, model, record.cut_off)
+        search = None
+        if searches.keys() == record.searches.keys() and self._are_never_searched(edited, before):
+            with suppress(Outdated):
+                search = unpack(record.whole_search)
+        return Edit(results, model, record.cut_off, search)
+
+    def _are_never_searched(self, edited: set[str], written: Mapping[str, frozenset[str]]) -> bool:
+        """Return whether entry points have no effects or callees, and have `written` nothing."""
+        effects = effects_of(self._program)
+        entries = [body for body in effects.graph.bodies if entry_name(body) in edited]
+        has_work = effects.in_bodies(entries) or any(map(effects.graph.callees, entries))
+        return self._runs_only_digested_code and not (has_work or any(map(written.get, edited)))
+
+    @cached_property
+    def _runs_only_digested_code(self) -> bool:
+        runs_python = any(call.pure for _, call in python_calls(self._program))
+        return not (runs_python or reads_files_or_variables(self._program))
 
     def _has_same_inputs(self, earlier: CodeDigests) -> bool:
         """Return whether a search would draw the same inputs, and runs only code with a digest."""
-        runs_python = any(call.pure for _, call in python_calls(self._program))
-        if runs_python or reads_files_or_variables(self._program):
-            return False
-        return earlier.examples == self._digests.examples
+        return self._runs_only_digested_code and earlier.examples == self._digests.examples
 
     def _searches(
         self, record: _Record, edited: set[str], unpack: Unpacker

@@ -15,7 +15,7 @@ from contextlib import suppress
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.model.actions import ActionGenerator
 from somac.explore.model.input_values import ValueGenerator, hints_of
-from somac.explore.searches.search import SearchBudget
+from somac.explore.model.search_budget import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine

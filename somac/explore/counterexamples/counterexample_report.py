@@ -17,7 +17,8 @@ from somart.core.model.program_spec import SourceMap
 from ...frontend.program import Program, handlers_of
 from ...frontend.source import Span
 from ...verify.results.finding_messages import join_names
-from ...verify.results.findings import TIMED_OUT, Finding, Status
+from ...verify.results.findings import TIMED_OUT, Status
+from ..model.findings import TracedFinding
 from ..model.properties import StateProperty
 from ..model.trace_step import TraceEvent, scalar_text, starts_from_test, with_names
 from ..searches.lost_updates import LostUpdate
@@ -27,13 +28,6 @@ from .confirmation import unconfirmed_sentence
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
-
-
-class TracedFinding(Finding):
-    """A finding that carries its trace, so that a test can replay it. It has no verdict yet."""
-
-    trace: tuple[TraceEvent, ...] = ()
-    is_malformed: bool = False
 
 
 class FindingFormatter:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from ...codegen.counterexample_tests import MARK
 from ...codegen.python.templates import render
 from ...verify.results.findings import Finding
-from .counterexample_report import TracedFinding
+from ..model.findings import TracedFinding
 
 
 def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:

@@ -25,13 +25,14 @@ from ..model.external_stubs import EXHAUSTED
 from ..model.input_values import IDS, LIMIT_MAX, MANY_IDS
 from ..model.program_state import Action, CallTimedOut, State
 from ..model.properties import StateProperty
+from ..model.search_budget import SearchBudget
 from ..model.slicing import Slice
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent, starts_from_test
 from .guard_search import GuardSearch
 from .minimization import Minimizer
 from .results import Lead
-from .search import FailedCall, SearchBudget, SearchResult, Violation, failure_of
+from .search import FailedCall, SearchResult, Violation, failure_of
 from .state_features import FeatureMap, bits_of
 from .visits import Visit
 

@@ -22,9 +22,10 @@ from somart.core.txn.machines.entity_state_machine import SINCE
 from ..model.actions import ActionGenerator
 from ..model.program_state import Action, ActionResult, Location, State
 from ..model.properties import Decided, StateProperty
+from ..model.search_budget import SearchBudget
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import DELIVERY, Script, TraceEvent
-from .search import SearchBudget, SearchResult, Violation
+from .search import SearchResult, Violation
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell

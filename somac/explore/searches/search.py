@@ -23,38 +23,17 @@ from somart.core.txn.transaction import CURRENT
 from ...frontend.base.lazy_dataclass import Frozen
 from ..model.actions import ActionGenerator
 from ..model.program_state import Action, CallTimedOut, ModelWorld, State
-from ..model.progress import ExplorationMonitor
 from ..model.properties import Decided, StateProperty, decided_by
+from ..model.search_budget import SearchBudget
 from ..model.trace_step import Script, TraceEvent
 from .symmetry import id_swaps
 
-STATES_MAX = 1_000_000
-"""Each state takes about 2 KB."""
 STATE_COST = 30
 """The nominal microseconds that it takes to store and later load a state."""
 QUERIED_MAX = 200
 """Read-only handlers are tried in only this many states, the first ones of a search."""
 _LITERALS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 """The literals that vary between messages about the same error."""
-
-
-@dataclass(eq=False, repr=False)
-class SearchBudget:
-    """The limits of a search: nominal seconds (see `WorkMeter`), states and depth.
-
-    With no undecided property, the search looks for failing calls for at most `query_share`
-    seconds, and stops after `quiet` calls that find nothing new. One that `is_deep` gets the full
-    time instead. One that `is_short` gets a part of the time, however large the program is.
-    """
-
-    seconds: float = 2.0
-    query_share: float = 0.1
-    quiet: int = 200
-    states: int = STATES_MAX
-    depth: int = 1_000
-    monitor: ExplorationMonitor = field(default_factory=ExplorationMonitor)
-    is_deep: bool = False
-    is_short: bool = False
 
 
 class ParentLink(NamedTuple):

@@ -8,12 +8,13 @@ import re
 import sys
 import termios
 import threading
-from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 
 import pytest
 
 from somac.cli import run_command
 from somart.operator_commands import status_line, terminal
+from tests.compiler.cli.pseudo_terminal import ERASE, Terminal
 from tests.support.commands import SOMA
 from tests.support.nodes import Server
 
@@ -31,31 +32,6 @@ cell Rows {
     }
 }
 """
-ERASE = "\r\033[K"
-
-
-class Terminal:
-    """The text that a pseudo-terminal has received."""
-
-    def __init__(self) -> None:
-        self.received = b""
-        self.changed = threading.Condition()
-
-    def read(self, descriptor: int) -> None:
-        with suppress(OSError):  # Linux reports the end as an error
-            while data := os.read(descriptor, 65536):
-                with self.changed:
-                    self.received += data
-                    self.changed.notify_all()
-
-    def wait_for(self, text: str) -> None:
-        with self.changed:
-            assert self.changed.wait_for(lambda: text.encode() in self.received, 60), self.received
-
-    def screen(self) -> str:
-        """Return what remains visible."""
-        rows = self.received.decode().split("\r\n")
-        return "\n".join(row.rpartition(ERASE)[2] for row in rows)
 
 
 @contextmanager

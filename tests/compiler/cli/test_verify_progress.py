@@ -12,7 +12,7 @@ import threading
 
 import pytest
 
-from tests.compiler.cli.test_terminal_progress import Terminal
+from tests.compiler.cli.pseudo_terminal import Terminal
 
 SOURCE = """cell Counter {
     memory { counts: Map<String, Int> [persistent]  slow: Map<String, Int> [persistent] }

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.compiler.prove.test_moved_amounts import finding_on
+from tests.compiler.prove.shop_rules import finding_on
 
 pytestmark = pytest.mark.slow
 

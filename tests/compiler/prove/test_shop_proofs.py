@@ -2,14 +2,9 @@
 
 import pytest
 
-from somac.frontend.nodes import DataRule
-from somac.frontend.program import sections
 from somac.load import load, load_text
-from somac.manifest import Manifest, load_manifest
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify.results.report import VerifyReport
-from somac.verify.selection import Selection
+from somac.manifest import load_manifest
+from tests.compiler.prove.shop_rules import verdicts_on
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
@@ -93,19 +88,6 @@ RELATIONS = {
         "inconclusive",
     ),
 }
-
-
-def verdicts_on(program, manifest=None):
-    """Return the finding of each rule. Foreign keys get a proof only on request."""
-    rules = [rule for cell in program.all_cells for rule in sections(cell, DataRule)]
-    selection = Selection(requested=frozenset(rule.name for rule in rules))
-    report = with_verdicts(
-        VerifyReport(),
-        program,
-        manifest or Manifest(),
-        RunOptions(selection=selection, is_short=True),
-    )
-    return {finding.prop: finding for finding in report.findings if finding.kind == "rule"}
 
 
 @pytest.mark.parametrize("price", ["Decimal", "Int"])

@@ -12,8 +12,8 @@ import pytest
 
 from somac.cli import run_command
 from somac.explore import SearchBudget, explore
-from somac.explore.counterexamples.counterexample_report import TracedFinding
 from somac.explore.explorer import ProgramExplorer
+from somac.explore.model.findings import TracedFinding
 from somac.explore.replay import broken_after
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest

@@ -151,6 +151,17 @@ def test_a_search_runs_again_only_for_its_own_code(name, is_searched, project, s
     assert ("short" in searched) == is_searched
 
 
+@pytest.mark.parametrize(("name", "is_searched"), [("query", False), ("writer", True)])
+def test_failing_calls_are_searched_again_unless_no_edited_handler_uses_data(
+    name, is_searched, project, monkeypatch
+):
+    searches, search = [], ProgramExplorer.search
+    monkeypatch.setattr(ProgramExplorer, "search", lambda *x: searches.append(x) or search(*x))
+    project.write(name)
+    assert project.verify().verdicts == VERDICTS
+    assert bool(searches) == is_searched
+
+
 def test_reused_findings_follow_their_lines(project):
     project.write("comment")
     warm, cold = project.verify(), project.verify(is_warm=False)

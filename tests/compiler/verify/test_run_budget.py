@@ -18,7 +18,7 @@ from somac.schedule.progress import Progress, Stage
 from somac.verify import verify
 from somac.verify.logic.model_cache import ModelCache
 from somart.core.protocols.capabilities import delivers
-from tests.compiler.prove.test_moved_amounts import SEATS
+from tests.compiler.prove.shop_rules import SEATS
 from tests.compiler.verify.verify_programs import manifest_of
 
 pytestmark = pytest.mark.slow

@@ -84,7 +84,7 @@ VIOLATIONS = {
             s.set(id, label)
             if s.get(id) != before {{ {ADD} }}
         }}""",
-        "name a y",
+        "name x y",
     ),
     "the second request alone fails": (
         f"""{AT_MOST_ONE}
