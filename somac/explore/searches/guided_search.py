@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from decimal import Decimal
 from functools import partial
 from random import Random
 from typing import NamedTuple
@@ -134,6 +135,7 @@ class GuidedSearch:
         self._contested: dict[int, Visit] = {}
         """The calls of users in the last walk that a rival will repeat, by the code they ran."""
         self._contests: Counter[int] = Counter()
+        self._list_sizes: set[tuple[EntryPoint, int]] = set()
         self._seeds: list[Trace] = []
         self._varied: set[str] = set()
         """The kinds of steps in the seeds of which variations have been tried."""
@@ -466,9 +468,26 @@ class GuidedSearch:
                 self._needs[entry] = self._needs.get(entry, visit.features) & visit.features
                 written = self._features.of(self._model.facts(reached.state, node) - facts)
                 self._supplies[entry] = self._supplies.get(entry, written) & written
+                self._sweep_numbers(visit, node, entry, args)
                 break
         self._rates[entry].add(reached is not None)
         return reached
+
+    def _sweep_numbers(
+        self, visit: Visit, node: int, entry: EntryPoint, args: tuple[object, ...]
+    ) -> None:
+        """Try each candidate number in the first call that commits with a List of some size.
+
+        Several valid items are rare, and so is an amount that cannot be divided among them.
+        """
+        size = max((len(set(map(repr, arg))) for arg in args if type(arg) is list), default=0)
+        if size < 2 or (entry, size) in self._list_sizes:
+            return
+        self._list_sizes.add((entry, size))
+        for index, values in enumerate(entry.domains):
+            for number in (value for value in values or () if type(value) in (int, float, Decimal)):
+                action = self._sampler.call(entry, (*args[:index], number, *args[index + 1 :]))
+                self._try_call(visit, node, action)
 
     def _newest_rows(self, visit: Visit, node: int) -> State:
         """Return the last written row of each table, so that an id and its owner go together."""
