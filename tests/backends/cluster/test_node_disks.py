@@ -86,10 +86,14 @@ def test_a_member_with_damaged_data_does_not_start(tmp_path: Path) -> None:
 
 @pytest.fixture
 def small_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of two MiB; only root may mount one."""
+    """A small file system; only root may mount one.
+
+    SQLite's log grows to 4 MiB before it is reused. On a smaller disk, a node that gets its space
+    back fills it again at once.
+    """
     folder = tmp_path / "disk"
     folder.mkdir()
-    mount: list[Any] = ["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", folder]
+    mount: list[Any] = ["mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", folder]
     try:
         mounted = subprocess.run(mount, capture_output=True, timeout=60, check=False).returncode
     except OSError:
