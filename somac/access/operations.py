@@ -11,13 +11,14 @@ from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program, sections
-from ..resolve.access.audiences import audience_of, named_row, named_slot
+from ..resolve.access.audiences import audience_of, channels_of, named_row, named_slot
 from ..resolve.access.policies import policies_of, restricting, slots_at
 from ..resolve.access.rights import rights_of
 from ..resolve.access.unchecked_code import policy_operations, unchecked_operations
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import is_unique, job_calls
+from ..resolve.web.event_offers import restricting_offers
 from ..verify.access_table import slot_names
 from . import values as v
 from .trace import Kind, Sink, Step, Trace, all_hold
@@ -202,6 +203,8 @@ class Operations:
             result = v.from_origin(result, v.Draw(None, result.digest), *result.shows)
         if use.effects & (Effect.PUBLISH | Effect.WRITE_STREAM):
             self._send(node, result, "an event")
+            if use.effects & Effect.PUBLISH and args:
+                self._note_channels(node, args[0])
         elif use.effects & Effect.SIGN_IN or use.name == "issue_token":
             self._note(Kind.WRITE, node, result, bypasses=True)
         elif use.effects & Effect.TRANSACTIONAL and args:
@@ -249,6 +252,7 @@ class Operations:
     def emit(self, node: n.Emit) -> None:
         args = [self._code.value(arg) for arg in node.args]
         self._send(node, v.apply(f"emit {node.name}", *args), "an event")
+        self._note_channels(node, v.apply(node.name))
         for receiver in self._resolution.receivers(self._code.body.cell, node.name):
             self._code.call(receiver, args, node.args)
 
@@ -293,6 +297,21 @@ class Operations:
             # Its number tells it from the other ones of the route, whatever their payloads.
             value = v.outcome("audience", trace.drawn(f"{name} for {names}"), *keys)
             trace.add(Step(Kind.PUBLIC if "public" in names else Kind.AUDIENCE, text, node, value))
+
+    def _note_channels(self, node: n.Node, name: Value) -> None:
+        """Note an event's `to`, or else its name if only the guards of streams protect it."""
+        if (to := channels_of(node)) is not None:
+            text, value = f"send an event to {self._code.text(to)}", self._code.value(to)
+        elif isinstance(node, n.Call) and self._is_protected_by_name(node):
+            text, value = f"send an event to {self._code.text(node.args[0])}", name
+        else:
+            return
+        self._trace.add(Step(Kind.CHANNELS, text, node, v.exact(value) if value.literal else value))
+
+    def _is_protected_by_name(self, node: n.Call) -> bool:
+        audiences = audience_of(node)
+        is_open = audiences[0].kind == "public" if audiences else not policies_of(self._program)
+        return is_open and bool(restricting_offers(self._program))
 
     def _row_of(self, audience: n.Audience) -> Row | None:
         body = self._code.body

@@ -14,7 +14,7 @@ from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
 from ..resolve.access.policies import restricting
 from ..resolve.access.rights import client_handlers
-from ..resolve.annotations.access_control import EVENTS, enforced_access
+from ..resolve.annotations.access_control import EVENTS, enforced_access, names_of
 from ..resolve.annotations.routes import START_HOOKS
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
@@ -31,6 +31,8 @@ from .typed_values import any_request, argument_of, constraints_of, narrowed
 from .values import Origin, Value
 
 _USER = "a user"
+_OF_EVENTS = (Kind.AUDIENCE, Kind.PUBLIC, Kind.CHANNELS)
+"""The steps that are recorded in the same way with and without a bypass."""
 
 
 def entry_points(program: Program) -> list[Body]:
@@ -91,6 +93,7 @@ class RouteRecorder:
             self._require(streams(self._trace, self._lines))
         self._add_copies()
         self._add_audiences()
+        self._add_channels()
         entry.news = self._news()
         guards = list(_declared_guards(self._program, handler)) if handler else []
         has_own_guard = bool(guards) and not (guards == [_USER] and self._needs_user_anyway())
@@ -106,7 +109,10 @@ class RouteRecorder:
     def _news(self) -> str:
         if self._bypasses:
             return "now gets around the policies"
-        return "now copies protected values" if self._copies else "now has a public event or job"
+        if self._copies:
+            return "now copies protected values"
+        is_public = any(step.kind is Kind.PUBLIC for step in self._trace.steps)
+        return "now has a public event or job" if is_public else "now uses a channel"
 
     def _heading(self, paths: list[str], guards: list[str]) -> str:
         if self._identifies or not _is_for_clients(self._body):
@@ -147,7 +153,7 @@ class RouteRecorder:
         for param in self._body.handler.params:
             self._require(constraints_of(self._program, param))
         others = []
-        for step in (step for step in trace.steps if step.kind not in (Kind.AUDIENCE, Kind.PUBLIC)):
+        for step in (step for step in trace.steps if step.kind not in _OF_EVENTS):
             value = v.apply(step.kind.name, step.value, all_hold(step.path))
             if trace.has_commits:
                 value = v.apply(
@@ -204,6 +210,19 @@ class RouteRecorder:
                 self._require([step.value])
             elif step.kind is Kind.PUBLIC:
                 self._allow(step.value, self._lines.add_step(step), step.node)
+
+    def _add_channels(self) -> None:
+        """Record where events are sent and what is listened on. Each addition needs a review."""
+        for step in self._trace.steps:
+            value = v.apply(step.kind.name, step.value, all_hold(step.path))
+            if step.kind is Kind.CHANNELS:
+                self._allow(value, self._lines.add_step(step), step.node)
+                self._require([value])  # without its `to`, an event would go to another channel
+            elif step.kind is Kind.STREAM:
+                self._allow(value, step.text, step.node)
+        if handler := self._body.handler:
+            for channel in names_of(handler, EVENTS):
+                self._allow(v.apply(f"{EVENTS} {channel}"), f"{EVENTS}({channel})", handler)
 
 
 def _guarding_slots(program: Program, trace: Trace) -> set[int]:

@@ -46,6 +46,7 @@ class Kind(Enum):
     WRITE = auto()
     OUTPUT = auto()  # an event, a message or a request to another system
     STREAM = auto()  # a subscription to events
+    CHANNELS = auto()  # where an event is sent
     AUDIENCE = auto()  # the limited audience of an event or a job
     PUBLIC = auto()  # the audience of one that all can see
     FILTER = auto()  # a test of unchecked rows, which is only shown

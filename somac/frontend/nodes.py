@@ -120,8 +120,12 @@ class Lambda(Node):
         return Block(rest, span=self.body.span)
 
 
+CHANNELS = "to"
+"""The kind of `Audience` whose `value` is the channels of an event. It grants no access."""
+
+
 class Audience(Node):
-    """Who may see a job or an event. `kind` is "public", "caller" or "row".
+    """Who may see a job or an event. `kind` is "public", "caller", "row" or `CHANNELS`.
 
     The `value` of a row is the lookup `docs[id]`, or with a `slot` the `doc` of `doc of docs`.
     """

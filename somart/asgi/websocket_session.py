@@ -63,7 +63,7 @@ class AsgiSocketSession:
     async def _feed(self, relay: StreamRelay) -> None:
         """Relay the client's events for as long as it keeps up. Runs in the program's loop."""
         await self._site.app.events.catch_up()
-        with self._site.app.events.subscribe(None, gaps=True) as feed:
+        with self._access.subscribed() as feed:
             await relay.send(b"subscribed")
             while (event := await self._access.next_event(feed)) is not None:
                 await relay.send(broadcast(event).encode("utf-8", "replace"))

@@ -9,7 +9,7 @@ even if the node that ran the handler has died.
 from __future__ import annotations
 
 from ..core.protocols.wire.messages import Signal
-from ..core.txn.event_hub import Event, EventHub
+from ..core.txn.event_hub import FORMAT_2, Event, EventHub
 from ..core.values import json_codec
 from .raft.proposal import Emitted
 from .replication.core import ClusterCore
@@ -33,8 +33,9 @@ class ClusterEventFeed:
         context = self._core.context
         self._number += 1
         if context.linked:
-            args = json_codec.to_json(event.content)
-            signal = Signal(self._origin, self._number, event.name, args, event.published)
+            name, content, published = event.wire_form
+            args = json_codec.to_json(content)
+            signal = Signal(self._origin, self._number, name, args, published)
             for peer in sorted(context.linked):
                 context.send(peer, signal)
             context.wake()
@@ -68,5 +69,7 @@ class ClusterEventFeed:
 
 
 def _is_content(value: object) -> bool:
-    """Return whether decoded JSON has one of the two forms of an event's content."""
-    return isinstance(value, list) or (isinstance(value, dict) and [*value] == ["args", "rows"])
+    """Return whether decoded JSON has one of the forms of an event's content."""
+    if isinstance(value, dict):
+        return [*value] in (["args", "rows"], ["args", "rows", FORMAT_2])
+    return isinstance(value, list)

@@ -14,7 +14,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.linking.slot_names import spelling_of
 from ...frontend.program import Program
 from ...frontend.text_edits import Edit
-from ...resolve.access.audiences import audience_of, named_slot
+from ...resolve.access.audiences import audience_of, channel_options, named_slot
 from ...resolve.access.policies import bypasses, policies_at, policies_of
 from ...resolve.access.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
@@ -31,13 +31,14 @@ _PLAIN = (n.Name, n.Field, n.Int, n.Str, n.Hole, n.ListLit)
 
 
 def audience_errors(program: Program) -> Iterator[Diagnostic]:
-    """Yield the audiences that cannot be enforced."""
+    """Yield the audiences that cannot be enforced, and the channels that cannot be used."""
     resolution = effects_of(program).resolution
     for body in resolution.bodies():
         for node in resolution.nodes(body):
-            for audience in audience_of(node):
+            for audience in (*audience_of(node), *channel_options(node)):
+                head = "invalid channels" if audience.kind == n.CHANNELS else "invalid audience"
                 for problem, fix in _problems(program, body, node, audience):
-                    yield error("E258", "other", f"invalid audience: {problem}", audience, fix)
+                    yield error("E258", "other", f"{head}: {problem}", audience, fix)
 
 
 def _problems(
@@ -46,6 +47,14 @@ def _problems(
     effects, is_job = effects_of(program), isinstance(node, n.Later)
     if isinstance(node, n.Call) and all(use.node is not node for use in effects.own(body, _SENT)):
         yield f"this `{node.name}` is not the builtin", "rename the handler"
+    if any(use.effects & Effect.CHANGES for use in effects.within(body, walk(audience))):
+        yield "it has side effects", "compute the value with `let` first"
+    if audience.kind == n.CHANNELS:
+        if isinstance(node, n.Call) and node.name == "progress":
+            yield "a progress stream has none", "remove `to`: the stream's name is its channel"
+        elif audience is not channel_options(node)[0]:
+            yield "an event has one `to`", 'name several channels in a List: `to ["a", "b"]`'
+        return
     if audience_of(node)[1:] and (is_job or audience.kind == PUBLIC):
         yield "it cannot be combined with another", "keep one"
     if audience.kind == CALLER and not policies_of(program):
@@ -59,8 +68,6 @@ def _problems(
     elif audience.slot and (is_job or not protected_flow(program).judges_values(named[1])):
         who = "a job" if is_job else f"a policy of '{audience.slot}'"
         yield f"{who} needs the key of the row", f"write `row {audience.slot}[key]`"
-    if any(use.effects & Effect.CHANGES for use in effects.within(body, walk(audience))):
-        yield "it has side effects", "compute the row with `let` first"
 
 
 def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:

@@ -17,6 +17,7 @@ from ...resolve.annotations.scale_settings import is_shared_slot
 from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
 from .audiences import audience_errors, check_missing_audiences
+from .channels import check_channels
 from .policy_gaps import check_policy_gaps
 
 Problems = Iterator[tuple[str, n.Node, str]]
@@ -27,6 +28,7 @@ def check_policies(context: CheckContext) -> Iterator[Diagnostic]:
     yield from policy_errors(context.program)
     yield from check_policy_gaps(context)
     yield from check_missing_audiences(context)
+    yield from check_channels(context)
 
 
 def policy_errors(program: Program) -> Iterator[Diagnostic]:

@@ -6,7 +6,6 @@ from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...frontend.syntax.printer import type_text
 from ...resolve.code.bodies import Body
-from ...resolve.code.name_resolution import resolve
 from ...typecheck import infer
 from ...typecheck import model as t
 from ...typecheck.layouts import Layouts
@@ -38,42 +37,6 @@ def shapes_of(program: Program, node: n.Node) -> list[object]:
 def shape_of(program: Program, kind: Type) -> object:
     """Return the shape of a type."""
     return _shape(infer(program).declarations.layouts, kind)
-
-
-def alternatives(program: Program, body: Body, node: n.Node) -> list[n.Node]:
-    """Return the expressions that may give a node its value, through branches and variables."""
-    values = []
-    pending = [node]
-    seen = set[int]()
-    for part in pending:  # grows during iteration
-        if id(part) not in seen:
-            seen.add(id(part))
-            if sources := _sources(program, body, part):
-                pending += sources
-            else:
-                values.append(part)
-    return values
-
-
-def _sources(program: Program, body: Body, node: n.Node) -> list[n.Node]:
-    match node:
-        case n.If(_, then, otherwise) if otherwise is not None:
-            return [then, otherwise]
-        case n.Match(_, arms):
-            return [arm.body for arm in arms]
-        case n.Block(statements):
-            return list(statements[-1:])
-        case n.ExprStmt(value):
-            return [value]
-        case n.Name():
-            resolution = resolve(program)
-            scopes = resolution.scopes(body)
-            variable = scopes.var(node)
-            if variable is not None and variable.origin == "let":
-                writes = (w for w in resolution.nodes(body) if isinstance(w, n.Let | n.Assign))
-                values: list[n.Node] = [w.value for w in writes if scopes.var(w) is variable]
-                return values if len(values) == 1 else []
-    return []
 
 
 def _successful(program: Program, body: Body) -> Type:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from textwrap import shorten
 
-from somart.core.model.policy_spec import PolicySpec
+from somart.core.model.policy_spec import READ, PolicySpec
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -60,7 +60,16 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             tuple(_recursive_tests(routines, reached)),
             id(policy.slot) in _slots_named_by_jobs(program),
             clauses_of(program, policy),
+            _is_fixed(graph, policy),
         )
+
+
+def _is_fixed(graph: CallGraph, policy: RowPolicy) -> bool:
+    """Return `PolicySpec.fixed`. Other rows, the clock, settings, roles and claims can change."""
+    if READ not in policy.operations or policy.is_open:
+        return False
+    has_effects = effects_of(graph.program).summary(policy.body) & Effect.IMPURE
+    return not has_effects and {*_used_of_caller(graph, policy.body)} <= {"user"}
 
 
 def _condition_text(program: Program, policy: RowPolicy) -> str:

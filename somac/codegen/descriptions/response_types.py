@@ -15,6 +15,7 @@ from ...frontend import nodes as n
 from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_handlers
 from ...frontend.program import sections
 from ...resolve.annotations.routes import ERROR_HANDLER
+from ...resolve.code.alternatives import alternatives
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls, literal_string
 from ...typecheck import infer
@@ -22,7 +23,7 @@ from ..analysis.collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
 from ..analysis.type_inference import TypeInference
 from ..naming.routines import Routine
 from .event_types import EventAnalysis
-from .inferred_results import alternatives, inferred_shape, inferred_type, shape_of, shapes_of
+from .inferred_results import inferred_shape, inferred_type, shape_of, shapes_of
 
 _STREAM = "200 text/event-stream"
 _REJECTED = "409"

@@ -1,4 +1,4 @@
-"""Lowers `emit`, `later` and `cancel`, with their audiences.
+"""Lowers `emit`, `later` and `cancel`, with their audiences and channels.
 
 emit placed(id)         →       self.emit("placed", id_)
 later ship(id) [in 1h]  →       self.soma_later("Shop", "ship", id_, after=3_600_000)
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
+from ...resolve.access.audiences import channels_of
 from ...resolve.code.jobs import is_unique, policy_of
 from ...resolve.stored.stored_names import stored_names
 from ..python.literals import string
@@ -39,11 +40,13 @@ def emit(lowering: Lowering, node: n.Emit, dest: Dest) -> bool:
 def with_audience(
     lowering: Lowering, node: n.Node | None, name: str, args: Sequence[n.Expr]
 ) -> tuple[list[PyExpr], str, bool]:
-    """Return a call's operands, its argument `, to=…`, and whether that names a shared row."""
+    """Return a call's operands, the arguments `, channels=…, to=…`, and whether those may wait."""
     audiences = audiences_at(lowering.routines.program, lowering.routine.source, node, name, args)
-    if not audiences:
+    channels = channels_of(node)
+    if not (audiences or channels):
         return list(lowering.operands(args)), "", False
-    nodes = {id(x): x for x in (*args, *(row.value for row in audiences if row.value))}
+    options = (channels, *(row.value for row in audiences))
+    nodes = {id(x): x for x in (*args, *filter(None, options))}
     lowered = lowering.operands(list(nodes.values()))
     if any(row.value is arg for row in audiences for arg in args):  # it is used twice
         lowered = list(map(lowering.spill, lowered, nodes.values()))
@@ -52,10 +55,13 @@ def with_audience(
         row = f", {lowering.slot_path(*slot)}.table.name, {values[id(value)].text}" if slot else ""
         specs.append(f"{lowering.use('AudienceSpec')}({string(kind)}{row})")
         waits |= slot is not None and kind == "row" and lowering.routines.shares(*slot)
-    to = ", ".join(specs)
-    if name != "later":
-        to = lowering.awaited(f"self.soma_listeners{async_suffix(waits)}({to})", waits).text
-    return [values[id(arg)] for arg in args], f", to={to}", waits
+    keywords = f", channels=self.soma_channels({values[id(channels)].text})" if channels else ""
+    if specs:
+        to = ", ".join(specs)
+        if name != "later":
+            to = lowering.awaited(f"self.soma_listeners{async_suffix(waits)}({to})", waits).text
+        keywords += f", to={to}"
+    return [values[id(arg)] for arg in args], keywords, waits
 
 
 def later(lowering: Lowering, node: n.Later, dest: Dest) -> bool:

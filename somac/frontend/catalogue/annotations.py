@@ -35,6 +35,7 @@ class Target(Enum):
     SETTING = "a setting"
     JOB = "a `later` or a step"
     AUDIENCE = "a job or an event"
+    EVENT = "a `publish` or an `emit`"
     MACHINE = "a state machine"
     WORKFLOW = "a workflow"
     RULE = "a rule"
@@ -222,6 +223,9 @@ audiences#naming-an-audience
     row orders[id]          AUDIENCE       visible to those who may read this row
     caller                  AUDIENCE       visible to the caller
     public                  AUDIENCE       visible to everyone
+
+event-streams#channels
+    to "home:{user}"        EVENT          the channel, or the List of channels, of an event
 
 python-api#declaring-a-python-handler
     python("math:tan")      PYTHON         the function that implements it

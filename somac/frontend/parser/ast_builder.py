@@ -862,6 +862,9 @@ class AstBuilder:
             return n.Audience(word(first), span=self.span(tree))
         return n.Audience("row", self.build(first), "".join(map(word, slot)), span=self.span(tree))
 
+    def visit_channels(self, tree: ParseTree) -> n.Audience:
+        return n.Audience(n.CHANNELS, self.build(tree.kids[0]), span=self.span(tree))
+
     def visit_announcement(self, tree: ParseTree) -> n.Call:
         name, arguments, audiences = tree.kids
         args, audience = self.build(arguments), self.all(audiences.kids)

@@ -16,7 +16,7 @@ from ...frontend.catalogue.builtins import RUN_OPERATIONS
 from ...frontend.program import Program
 from ...frontend.source import Span
 from ...plan.workflow_loops import always_leaves
-from ...resolve.access.audiences import audience_of
+from ...resolve.access.audiences import audience_of, channels_of
 from ...resolve.access.policies import RowPolicy, policies_of
 from ...resolve.annotations.unique_fields import field_path, unique_fields
 from ...resolve.code.bodies import Body
@@ -123,6 +123,8 @@ class FallibleInterpreter(Interpreter):
         run.may_fail(t.boolean(may_need_content(self.context, self.frame.body, node)))
         for row in filter(None, (audience.value for audience in audience_of(node))):
             self.value(row)
+        if channels := channels_of(node):  # A List may be too long.
+            run.may_fail(t.not_(self.value(channels).is_(v.STRING)))
         if isinstance(node, n.Later):
             self._check_job(node)
         elif isinstance(node, n.Method):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.program import Program, handlers_of
+from ...frontend.program import Program, handlers_of, per_program
 from ..annotations.access_control import EVENTS, enforced_access, names_of
 from ..annotations.routes import served_cell
 from ..code.bodies import Body, handler_bodies
@@ -40,6 +40,7 @@ def socket_events(program: Program) -> tuple[str, ...]:
     return () if handler is None else names_of(handler, EVENTS)
 
 
+@per_program
 def restricting_offers(program: Program) -> list[EventOffer]:
     """Return the offers of all reachable handlers, or none if all of them are open to everyone."""
     graph, internal = call_graph(program), internal_handlers(program)

@@ -169,9 +169,9 @@ class StrongCommitter:
         pending_transaction.tick = tick
         if proposes and transaction.events and self._sequencer.carries_events:
             transaction.events_replicated = True
-            events = transaction.events
+            forms = (event.wire_form for event in transaction.events)
             pending_transaction.events = tuple(
-                (event.name, to_json(event.content), event.published) for event in events
+                (name, to_json(content), published) for name, content, published in forms
             )
         return self._enqueue(pending_transaction)
 

@@ -86,6 +86,19 @@ POLICY_LOG_LINES = 20
 EVENT_SOURCE_ROWS = 1_000
 """The protected rows that are checked for each listener. An event with more reaches no client."""
 
+EVENT_CHANNELS = 10_000
+"""The channels of one event. Every node receives their names, and retains them for replays."""
+
+EVENT_LATE_SECONDS = 10.0
+"""An event that has waited this long for a listener is checked like a replayed one. Otherwise a
+client could stop reading until it has been given access.
+"""
+
+EVENT_STAMPED_ROWS = 20
+"""An event without an audience identifies its rows, so that it can be replayed, if its transaction
+has used at most this many of their slot. Rows without an identity share one check per listener.
+"""
+
 EVENT_HISTORY = 1_000
 """Recent events retained for clients that reconnect."""
 

@@ -47,6 +47,8 @@ class PolicySpec(NamedTuple):
       helpers that return a Bool.
     * `jobs`: whether a job names a row of the slot.
     * `clauses`: the parts of the condition that must all hold, by which versions are compared.
+    * `fixed`: whether it restricts reading by the row and the user's name alone, so that its
+      verdict on a row never changes.
     """
 
     name: str
@@ -66,3 +68,4 @@ class PolicySpec(NamedTuple):
     recursive: tuple[tuple[str, str], ...] = ()
     jobs: bool = False
     clauses: tuple[Clause, ...] = ()
+    fixed: bool = False

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
+from ..base import limits
 from ..model.stored_types import RECORD_MARK
 from ..storage.value_codec import encode
 from ..txn.transaction import Transaction
@@ -27,8 +28,11 @@ class CarriedRows:
     ) -> None:
         self._by_content: defaultdict[str, set[str]] = defaultdict(set)
         for policy in policies:
-            for key, row in policy.used_rows(transaction):
-                reference = encode(policy.reference(key, row))[1]
+            rows = policy.used_rows(transaction)
+            are_few = len(rows) <= limits.EVENT_STAMPED_ROWS
+            reference_to = policy.stamped_reference if are_few else policy.reference
+            for key, row in rows:
+                reference = encode(reference_to(key, row))[1]
                 self._by_content[_content(to_wire(row))].add(reference)
         self.used = set[str]().union(*self._by_content.values())
         self._by_content.pop("", None)

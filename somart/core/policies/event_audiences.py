@@ -1,7 +1,8 @@
 """Decides which clients receive an event or a progress value (design/serving.md).
 
 `Event.rows` is a JSON list of references, and a client must pass them all. A reference has a table,
-a key and what the read policies use of the row. Version 0.3 rejects tables that it does not know.
+a key and what the read policies use of the row. It may end with a stamp: the row's key and digest.
+Version 0.3 rejects tables that it does not know, and versions up to 0.7 ignore the stamp.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from .carried_rows import CarriedRows
 from .denials import FAULT, DenialLog
 from .job_owners import JobOwners
 from .rights import notes_of
-from .slot_policy import SlotPolicy
+from .slot_policy import SlotPolicy, digest_of
 
 _OWNER, _DELETED = "#owner", "#deleted"
 """The tables of two special references: to a `JobAudience`, and to a row that was deleted together
@@ -75,7 +76,7 @@ class EventAudiences:
             ) is None:
                 yield self._nobody(f"it names a missing row of {policy.slot.name}")
             else:
-                yield encode(policy.reference(key, row.value))[1]
+                yield encode(policy.stamped_reference(key, row.value))[1]
                 if CURRENT.get().get(policy.table, key) is None:
                     yield from self._deleted_rows(policy)
 
@@ -158,9 +159,39 @@ class EventAudiences:
             return self._owners.may_see(caller, JobAudience(*row))
         if (policy := self._policies.get(table)) is None:  # it may be from another version
             return table == _DELETED
-        source = policy.table if type(key) is str else policy.slot.log
-        entry = TableEntry(row[0]) if row else policy.stored(source, key)
+        entry = TableEntry(row[0]) if row else _current_row(policy, key)
         return entry is not None and bool(policy.readable(caller, [(key, entry)]))
+
+    def is_outdated(self, caller: CallerIdentity, rows: str, is_progress: bool) -> bool:
+        """Return whether a caller who `may_receive` an old event may never have seen its rows.
+
+        A progress stream is the history of its row, so that row only has to be still readable.
+        Raises `NotFetched`.
+        """
+        test = self._is_gone if is_progress else self._has_changed
+        return any(gather(partial(test, caller, *item) for item in decode("json", rows)))
+
+    def _has_changed(self, caller: CallerIdentity, table: str, key: Key, *rest: Value) -> bool:
+        if table == _OWNER:  # the readers of a job's row are its current ones
+            return bool(JobAudience(*rest).token)
+        if (policy := self._policies.get(table)) is None:
+            return False
+        if rest and policy.has_fixed_readers:
+            return False
+        if not (stamp := rest[1:]):
+            return True
+        row = _current_row(policy, stamp[0])
+        return row is None or digest_of(row.value) != stamp[1]
+
+    def _is_gone(self, caller: CallerIdentity, table: str, key: Key, *rest: Value) -> bool:
+        policy, stamp = self._policies.get(table), rest[1:]
+        if policy is None or policy.has_fixed_readers or not stamp:
+            return False
+        return not self._passes(caller, table, stamp[0])
+
+
+def _current_row(policy: SlotPolicy, key: Key) -> TableEntry | None:
+    return policy.stored(policy.table if type(key) is str else policy.slot.log, key)
 
 
 def _continues_call() -> bool:

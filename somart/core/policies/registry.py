@@ -131,6 +131,10 @@ class Policies(LoopExtension):
         """Return whether a caller may read the `Event.rows`, in a transaction of its own."""
         return await fetched(self._events.may_receive, caller, rows)
 
+    async def is_outdated(self, caller: CallerIdentity, rows: str, is_progress: bool) -> bool:
+        """See `EventAudiences.is_outdated`."""
+        return await fetched(self._events.is_outdated, caller, rows, is_progress)
+
     def track_rows(self) -> None:
         """Have the current transaction remember the protected rows that it uses."""
         notes_of(CURRENT.get(), TRACKED)

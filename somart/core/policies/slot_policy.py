@@ -7,6 +7,7 @@ from itertools import compress
 from operator import not_
 from typing import NamedTuple, Protocol, cast
 
+from ..base.key_digest import key_digest
 from ..context.call_context import CallerIdentity, JobIdentity
 from ..errors import REQUIRE_FAILED, SomaError
 from ..model.policy_spec import DELETE, INSERT, READ, UPDATE, PolicySpec
@@ -71,6 +72,7 @@ class SlotPolicy:
                 self._predicates.setdefault(operation, []).extend(own)
         self._readers = self._predicates[READ]
         self.read_specs = [predicate.spec for predicate in self._readers]
+        self.has_fixed_readers = all(spec.fixed for spec in self.read_specs)
         self._reads_by_value = _use_values(self._readers)
         self._deletes_by_value = _use_values([*self._readers, *self._predicates.get(DELETE, ())])
         self._has_events = specs[0].events
@@ -197,6 +199,11 @@ class SlotPolicy:
         if self.slot.rules.encrypted:  # events are not, so the row is read again for each listener
             return [self.table.name, key]
         return self.excerpt(key, row)
+
+    def stamped_reference(self, key: Key, row: Value) -> list[Value]:
+        """Return a `reference` with the key and the digest by which a replay recognizes the row."""
+        reference = self.reference(key, row)
+        return reference if self.slot.rules.encrypted else [*reference, key, digest_of(row)]
 
     def excerpt(self, key: Key, row: Value) -> list[Value]:
         """Return a row's table, and as much of its key and value as the read policies use."""
@@ -366,6 +373,11 @@ class SlotPolicy:
 
     def may_forget(self, entity: str) -> bool:
         return self.may_delete(self.slot.stored_key(entity))
+
+
+def digest_of(row: Value) -> str:
+    """Return a digest of a translated row."""
+    return key_digest(encode(row)[1])
 
 
 def _use_values(predicates: Sequence[Predicate]) -> bool:

@@ -94,13 +94,7 @@ class Event(Protocol):
     """A signal or published event, which is delivered if its transaction commits."""
 
     @property
-    def name(self) -> str: ...
-
-    @property
-    def content(self) -> Any: ...
-
-    @property
-    def published(self) -> bool: ...
+    def wire_form(self) -> tuple[str, Any, bool]: ...
 
 
 def is_reserved_key(key: Key) -> bool:

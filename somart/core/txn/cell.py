@@ -43,7 +43,7 @@ from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM, response_property
-from .event_hub import Event
+from .event_hub import Channels, Event, channels_of
 from .id_floors import IdFloor
 from .machines.entity_state_machine import Machine, MachineDecl
 from .outbox.job_due_time import due_at
@@ -426,22 +426,27 @@ class Cell:
 
     # --- signals ---------------------------------------------------------------------------------
 
-    def emit(self, name: str, *args: Value, to: str = "") -> None:
+    def emit(self, name: str, *args: Value, to: str = "", channels: Channels = None) -> None:
         """Call the handler `name` in every other cell that has it, in source order."""
-        for info, method in self._soma_announce(name, args, to):
+        for info, method in self._soma_announce(name, args, to, channels):
             _check_call(info, args)
             method(*received(args))
 
-    async def emit_async(self, name: str, *args: Value, to: str = "") -> None:
+    async def emit_async(
+        self, name: str, *args: Value, to: str = "", channels: Channels = None
+    ) -> None:
         """Emit a signal like `emit`, awaiting the receivers that are coroutines."""
-        for info, method in self._soma_announce(name, args, to):
+        for info, method in self._soma_announce(name, args, to, channels):
             _check_call(info, args)
             result = method(*received(args))
             if info.is_async:
                 await result
 
-    def _soma_announce(self, name: str, args: tuple[Value, ...], to: str) -> list[Handler]:
-        CURRENT.get().events.append(Event(name, tuple(map(self.app.spec.to_wire, args)), rows=to))
+    def _soma_announce(
+        self, name: str, args: tuple[Value, ...], to: str, channels: Channels
+    ) -> list[Handler]:
+        sent = tuple(map(self.app.spec.to_wire, args))
+        CURRENT.get().events.append(Event(name, sent, rows=to, to=channels))
         receivers = self._soma_receivers.get(name)
         if receivers is None:
             others = (cell for cell in self.soma_peers() if cell is not self)
@@ -458,6 +463,8 @@ class Cell:
         """Return the cells in this cell's signal scope, including itself."""
         return self.app.top_level if self._soma_parent is None else self._soma_parent.soma_interior
 
+    soma_channels = staticmethod(channels_of)
+
     def soma_listeners(self, *audiences: AudienceSpec) -> str:
         """Return the `to` of an event for the clients that are in all of these audiences."""
         return "" if self.app.policies is None else self.app.policies.listeners(*audiences)
@@ -470,10 +477,11 @@ class Cell:
         if self.app.policies is not None:
             self.app.policies.count_step()
 
-    def publish(self, stream: Value, data: Value, to: str = "") -> Value:
+    def publish(self, stream: Value, data: Value, to: str = "", channels: Channels = None) -> Value:
         """Publish an event under a computed name to the event feeds, without calling handlers."""
         sent = self.app.spec.to_wire(data)
-        CURRENT.get().events.append(Event(text(stream), (sent,), published=True, rows=to))
+        event = Event(text(stream), (sent,), published=True, rows=to, to=channels)
+        CURRENT.get().events.append(event)
         return None
 
     def delegate(self, cell: Value, handler: Value, *args: Value) -> Value:

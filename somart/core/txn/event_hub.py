@@ -9,16 +9,28 @@ import math
 import re
 import secrets
 import time
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..base import limits
+from ..errors import invalid_value, type_error
+from ..values.string_format import excerpt
 
 if TYPE_CHECKING:
     import trio
+
+
+EVERYONE, NOBODY = "[]", "too many"
+"""Two values of `Event.rows`. Version 0.3 knows the second for an event with too many rows."""
+
+Channels = frozenset[str] | None
+"""Some channels, or None: for an event its name, and for a listener all channels."""
+
+FORMAT_2 = "format 2"
+"""The key under which an event with channels travels between nodes (design/serving.md)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +39,8 @@ class Event:
 
     `number` is its sequence number, from 1, among the events delivered to this node's subscribers.
     `id` lets a client resume after it. `rows` encodes the protected rows that it carries.
+    `to` has the channels that its sender has named. After the monotonic time `late_at`, a
+    listener's rights say too little about those that it had when the event was published.
     """
 
     name: str
@@ -35,17 +49,38 @@ class Event:
     number: int = 0
     id: str = ""
     rows: str = ""
+    to: Channels = None
+    late_at: float = field(default=math.inf, compare=False)
 
     @property
-    def content(self) -> Any:
-        """What other nodes need besides the name. Versions without policies only show a List."""
-        return {"args": list(self.args), "rows": self.rows} if self.rows else list(self.args)
+    def channels(self) -> frozenset[str]:
+        """The channels whose listeners are offered the event."""
+        return frozenset((self.name,)) if self.to is None else self.to
+
+    def channels_among(self, chosen: Channels) -> frozenset[str]:
+        """Return those of its channels that a listener has chosen."""
+        return self.channels if chosen is None else self.channels & chosen
+
+    @property
+    def wire_form(self) -> tuple[str, Any, bool]:
+        """The arguments of `of` on another node. Versions without policies only show a List.
+
+        Version 0.7 would deliver an event with channels by its name, so it sees an empty `gap`.
+        """
+        args = list(self.args)
+        if self.to is not None:
+            event = [self.name, args, self.rows, sorted(self.to)]
+            return GAP.name, {"args": [{}], "rows": NOBODY, FORMAT_2: event}, self.published
+        return self.name, {"args": args, "rows": self.rows} if self.rows else args, self.published
 
     @classmethod
     def of(cls, name: str, content: Any, published: bool) -> Event:
         """Return the event that another node has sent."""
         if type(content) is list:
             return cls(name, tuple(content), published)
+        if FORMAT_2 in content:
+            name, args, rows, channels = content[FORMAT_2]
+            return cls(name, tuple(args), published, rows=rows, to=frozenset(channels))
         return cls(name, tuple(content["args"]), published, rows=content["rows"])
 
     @property
@@ -54,13 +89,29 @@ class Event:
         return self.args[0] if len(self.args) == 1 else list(self.args)
 
 
-EVERYONE, NOBODY = "[]", "too many"
-"""Two values of `Event.rows`. Version 0.3 knows the second for an event with too many rows."""
+def channels_of(value: Any) -> frozenset[str]:
+    """Return the channels that the value of `[to …]` names. Raises SomaError."""
+    names = value if type(value) is list else [value]
+    for name in names:
+        if type(name) is not str:
+            raise type_error(f"`to` takes a String or a List of Strings, not {excerpt(name)}")
+    channels = frozenset(names)
+    if len(channels) > limits.EVENT_CHANNELS:
+        raise invalid_value(
+            f"an event has at most {limits.EVENT_CHANNELS:,} channels, not {len(channels):,}:"
+            " send it once for each part of the List, or to a channel that its listeners share"
+        )
+    return channels
+
 
 GAP = Event("gap", ())
 """Stands for lost events in a subscription with `gaps`. Compare it by identity."""
 
 _POSITION = re.compile(r"([0-9a-f]{8})-([0-9]{1,30})")
+
+
+def _late_at() -> float:
+    return time.monotonic() + limits.EVENT_LATE_SECONDS
 
 
 class Replay(NamedTuple):
@@ -99,26 +150,26 @@ class EventHistory:
         self._events = deque(one for one in self._events if one[0] != source)
 
     def append(self, source: str, position: int, event: Event, number: int) -> Event:
-        """Retain an event, and return it with its number and id."""
+        """Retain an event that has just arrived, and return it with its number and id."""
         self.advance(source, position)
-        event = replace(event, number=number, id=self.last_id)
+        event = replace(event, number=number, id=self.last_id, late_at=_late_at())
         self._events.append((source, position, event))
         if len(self._events) > limits.EVENT_HISTORY:
             oldest, self._floors[oldest], _ = self._events.popleft()
         return event
 
-    def since(self, last_id: str, names: Iterable[str] | None) -> Replay:
-        """Return the retained events after an id, which comes from a client."""
+    def since(self, last_id: str, channels: Iterable[str] | None) -> Replay:
+        """Return the retained events after an id, which comes from a client. They are all late."""
         parts = map(_POSITION.fullmatch, last_id.split("_"))
         seen = {part[1]: int(part[2]) for part in parts if part}
         is_complete = seen.keys() == self._positions.keys() and all(
             self._floors[source] <= at <= self._positions[source] for source, at in seen.items()
         )
-        chosen = None if names is None else frozenset(names)
+        chosen = None if channels is None else frozenset(channels)
         events = [
-            event
+            replace(event, late_at=-math.inf)
             for source, at, event in self._events
-            if at > seen.get(source, at) and (chosen is None or event.name in chosen)
+            if at > seen.get(source, at) and event.channels_among(chosen)
         ]
         return Replay(events, not (seen and is_complete))
 
@@ -126,11 +177,12 @@ class EventHistory:
 class Subscription:
     """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
-    def __init__(self, names: frozenset[str] | None, queue: int, gaps: bool = False) -> None:
+    def __init__(self, queue: int, gaps: bool = False) -> None:
         import trio
 
         self.gaps = gaps
-        self.names = names
+        self.channels: Channels = frozenset()
+        """Only `EventHub.choose` changes them."""
         self.dropped = False
         self.on_close: Callable[[], None] = lambda: None
         self._queue = queue
@@ -147,9 +199,7 @@ class Subscription:
         """
         import trio
 
-        if self.names is not None:
-            events = [event for event in events if event.name in self.names or event is GAP]
-        if events and self._is_too_slow():
+        if self._is_too_slow():
             self.dropped = True
             return False
         try:
@@ -182,6 +232,10 @@ class Subscription:
         return await self._receive.receive()
 
 
+def _index_keys(subscription: Subscription) -> Iterable[str | None]:
+    return [None] if subscription.channels is None else subscription.channels
+
+
 class EventListener(Protocol):
     """A synchronous receiver of events. It must not block, and must bound its own buffers."""
 
@@ -193,11 +247,13 @@ class EventListener(Protocol):
 
 
 class EventHub:
-    """Delivers events to all subscribers. One that cannot keep up is notified and dropped."""
+    """Delivers events to the subscribers of their channels, and drops those that are too slow."""
 
     def __init__(self, queue: int = limits.EVENT_QUEUE) -> None:
         self._queue = queue
         self._subscribers: dict[Subscription, None] = {}
+        self._by_channel: dict[str | None, dict[Subscription, None]] = {}
+        """The subscribers of each channel, and under None those of all channels."""
         self._listeners: list[EventListener] = []
         self._carriers: list[EventListener] = []
         self.dropped = 0
@@ -232,21 +288,33 @@ class EventHub:
 
     @contextmanager
     def subscribe(
-        self, names: Iterable[str] | None = None, resumes: bool = False, gaps: bool = False
+        self, channels: Iterable[str] | None = None, resumes: bool = False, gaps: bool = False
     ) -> Iterator[Subscription]:
-        """Subscribe to the events with these names, or to all events.
+        """Subscribe to the events of these channels, or to all events.
 
         Set `resumes` if the client may reconnect and request the events that it missed. With that
         or with `gaps`, it receives `GAP` where events may have been lost.
         """
-        chosen = None if names is None else frozenset(names)
         self._has_resumable_clients |= resumes
-        subscription = Subscription(chosen, self._queue, resumes or gaps)
+        subscription = Subscription(self._queue, resumes or gaps)
         self._subscribers[subscription] = None
+        self.choose(subscription, channels)
         try:
             yield subscription
         finally:
             self._remove(subscription)
+
+    def choose(self, subscription: Subscription, channels: Iterable[str] | None) -> None:
+        """Replace the channels of a subscription, unless it has ended. None stands for all."""
+        if subscription not in self._subscribers:
+            return
+        for channel in _index_keys(subscription):
+            del self._by_channel[channel][subscription]
+            if not self._by_channel[channel]:
+                del self._by_channel[channel]
+        subscription.channels = None if channels is None else frozenset(channels)
+        for channel in _index_keys(subscription):
+            self._by_channel.setdefault(channel, {})[subscription] = None
 
     @contextmanager
     def urgently(self) -> Iterator[None]:
@@ -282,9 +350,12 @@ class EventHub:
         if self._has_resumable_clients and self._catch_up is None:
             self.show_logged(self._process, enumerate(events, self._count + 1))
         elif self._subscribers:
-            numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
+            numbered = [
+                replace(event, number=number, late_at=_late_at())
+                for number, event in enumerate(events, self._count + 1)
+            ]
             self._count += len(numbered)
-            self._offer(numbered, self._subscribers)
+            self._route(numbered)
 
     def show_logged(
         self, source: str, events: Iterable[tuple[int, Event]], is_new: bool = True
@@ -296,14 +367,27 @@ class EventHub:
         ]
         self._count += len(numbered)
         if is_new:
-            self._offer(numbered, self._subscribers)
+            self._route(numbered)
 
     def report_gap(self) -> None:
         """Tell the subscribers with `gaps` that events may have been lost."""
-        self._offer([GAP], [one for one in self._subscribers if one.gaps])
+        self._offer(
+            {subscription: [GAP] for subscription in self._subscribers if subscription.gaps}
+        )
 
-    def _offer(self, events: Sequence[Event], subscriptions: Iterable[Subscription]) -> None:
-        for subscription in list(subscriptions):
+    def _route(self, events: Sequence[Event]) -> None:
+        """Offer each event once to the subscribers of its channels, and touch no others."""
+        queues: defaultdict[Subscription, list[Event]] = defaultdict(list)
+        for event in (event for event in events if event.channels):
+            subscribers: dict[Subscription, None] = {}
+            for channel in (None, *event.channels):
+                subscribers.update(self._by_channel.get(channel, {}))
+            for subscription in subscribers:
+                queues[subscription].append(event)
+        self._offer(queues)
+
+    def _offer(self, queues: dict[Subscription, list[Event]]) -> None:
+        for subscription, events in queues.items():
             if not subscription.offer(events):
                 self.dropped += subscription.dropped
                 self._remove(subscription)
@@ -322,5 +406,6 @@ class EventHub:
             self._remove(subscription)
 
     def _remove(self, subscription: Subscription) -> None:
+        self.choose(subscription, ())
         self._subscribers.pop(subscription, None)
         subscription.close()

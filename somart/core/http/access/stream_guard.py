@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Collection
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
@@ -10,12 +12,12 @@ from ...context.call_context import call_scope
 from ...errors import SomaError
 from ...executor.transaction_loop import lock_free, memory_only
 from ...model.program_spec import HandlerInfo
-from ...txn.event_hub import Event
+from ...txn.event_hub import GAP, Event
 from ...txn.transaction import Transaction
 from ...validation.handler_signature import ContractRegistry
 from ...validation.request_type import WEBSOCKET, with_request
 from ...values import Value
-from ..messages.event_access import AccessCheck, EventAccess, EventFilter
+from ..messages.event_access import AccessCheck, EventAccess, EventFilter, EventScreen
 from ..messages.message import Request, RequestRejected, Response
 from ..messages.site_log import SiteLog
 from ..routes.dry_run import until_granted, with_rollback
@@ -63,10 +65,11 @@ class StreamGuard:
         sender: str,
     ) -> None:
         """Limit the stream that the handler `opener` has returned to what its client may see."""
-        if self._app.spec.exposure.offers and response.progress is None:
-            response.admits = self.event_filter(opener, request, sender)
+        is_progress = response.progress is not None
+        if self._app.spec.exposure.offers and not is_progress:
+            response.admits = self.event_filter(opener, response.stream, request, sender)
         if self._app.policies is not None:
-            response.admits = self.row_filter(opener, request, sender, response.admits)
+            response.screen = self.row_screen(opener, request, sender, is_progress)
         if transaction.rows_read or request.user is not None:
             info = self._handlers[opener]
             has_effects = info.changes or (info.is_async and not info.memory_only)
@@ -93,39 +96,59 @@ class StreamGuard:
         return EventAccess(self._app.spec.exposure, self._handlers)
 
     def event_filter(
-        self, chooser: tuple[str, str] | None, request: Request, sender: str
+        self,
+        chooser: tuple[str, str] | None,
+        channels: Collection[str] | None,
+        request: Request,
+        sender: str,
     ) -> EventFilter:
-        """Return the test of which events the client that sent `request` may receive."""
+        """Return the test of what a client may receive on some channels, or without any on all."""
         return self._events.filter_for(
-            chooser, lambda info: self.access_check(info, request, sender, quiet=True)
+            chooser,
+            frozenset(channels) if channels else None,
+            lambda info: self.access_check(info, request, sender, quiet=True),
         )
 
-    def row_filter(
-        self, opener: tuple[str, str], request: Request, sender: str, first: EventFilter | None
-    ) -> EventFilter:
-        """Return `first` with the test that the client may read the rows that an event carries."""
+    def row_screen(
+        self, opener: tuple[str, str], request: Request, sender: str, is_progress: bool = False
+    ) -> EventScreen:
+        """Return the test that the client may read the rows that an event carries.
+
+        Nobody knows which rights the client had when a late event was published. If its rows are
+        no longer as they were, the client may never have been able to read them, and gets a gap.
+        """
+        policies = self._app.policies
+        covered = -1  # the last event that a client has loaded because of a gap
 
         @lock_free
         @memory_only
-        async def may_read(rows: str) -> bool:
+        async def judge(event: Event) -> Event | None:
             caller = self._gate.admit(self._handlers[opener], request, sender)
-            return self._app.policies is not None and await self._app.policies.may_receive(
-                caller, rows
-            )
+            if policies is None or not await policies.may_receive(caller, event.rows):
+                return None
+            is_late = time.monotonic() > event.late_at
+            if is_late and await policies.is_outdated(caller, event.rows, is_progress):
+                return GAP
+            return event
 
-        async def admits(event: Event) -> bool:
-            if first is not None and not await first(event):
-                return False
+        async def screen(event: Event) -> Event | None:
+            nonlocal covered
+            if not event.rows:
+                return event
             try:
-                owner = self._app.top_level[0]
-                return not event.rows or bool(
-                    await self._app.run(owner, True, may_read, [event.rows])
+                shown: Event | None = await self._app.run(
+                    self._app.top_level[0], True, judge, [event]
                 )
             except SomaError as error:
                 self._log.line(f"warning: event withheld: {printable(str(error))}")
-                return False
+                return None
+            if shown is GAP:
+                if event.number <= covered:
+                    return None
+                covered = self._app.events.last_number
+            return shown
 
-        return admits
+        return screen
 
     def socket_check(self, handler: str, request: Request, sender: str) -> AccessCheck:
         """Return the check of a WebSocket client, by its connection's opening request."""

@@ -1,7 +1,7 @@
 """Which events a listener may receive (design/serving.md).
 
-A handler that can return `sse(…)` offers those events under its guards. The offers that name an
-event most precisely decide who gets it, so a broader stream or a WebSocket cannot bypass them.
+A handler that can return `sse(…)` offers those channels under its guards. The offers that name a
+channel most precisely decide who gets it, so a broader stream or a WebSocket cannot bypass them.
 """
 
 from __future__ import annotations
@@ -12,20 +12,22 @@ from functools import cache, lru_cache
 from typing import NamedTuple
 
 from ...model.program_spec import Exposure, HandlerInfo
-from ...txn.event_hub import Event
+from ...txn.event_hub import Channels, Event
 
 AccessCheck = Callable[[int | None], Awaitable[bool]]
 """Returns whether a listener passes a handler's guards, as of the event with a number."""
 EventFilter = Callable[[Event], Awaitable[bool]]
+EventScreen = Callable[[Event], Awaitable[Event | None]]
+"""Returns what a listener receives for an event: the event, `GAP` in its place, or nothing."""
 
 _CACHED_NAMES = 64
 """All listeners of a node see the same event at about the same time."""
 
 
 class EventOffer(NamedTuple):
-    """An event name that a handler can stream.
+    """A channel that a handler can stream.
 
-    `parts` is the literal text around the name's interpolations, and is empty for all events.
+    `parts` is the literal text around the name's interpolations, and is empty for all channels.
     `is_personal` means that the handler's code also decides who gets it, besides its guards.
     """
 
@@ -68,9 +70,12 @@ class EventAccess:
         return [offer for offer in matching if offer.precision == best]
 
     def filter_for(
-        self, chooser: tuple[str, str] | None, check_of: Callable[[HandlerInfo], AccessCheck]
+        self,
+        chooser: tuple[str, str] | None,
+        chosen: Channels,
+        check_of: Callable[[HandlerInfo], AccessCheck],
     ) -> EventFilter:
-        """Return a listener's filter. `chooser` is the handler that chose its events, if any."""
+        """Return a listener's filter. `chooser` is the handler that chose its channels, if any."""
         own = [offer for offer in self._offers if offer[:2] == chooser]
         access = self._handlers[chooser].access if chooser and own else None
         # A stream for a role, such as an audit log, may include the events of single users.
@@ -81,14 +86,20 @@ class EventAccess:
             is_shared = is_privileged or not offer.is_personal
             return is_shared and await checks(offer.cell, offer.handler)(event.number)
 
-        async def admits(event: Event) -> bool:
-            deciding = self._deciding(event.name)
+        async def admits_on(channel: str, event: Event) -> bool:
+            deciding = self._deciding(channel)
             if not deciding or any(offer in own for offer in deciding):
                 return True
-            if any(one.is_personal and one.parts and one.matches(event.name) for one in own):
+            if any(one.is_personal and one.parts and one.matches(channel) for one in own):
                 return True  # the handler has examined this caller, and chosen the name for it
             passed = [await passes(offer, event) for offer in deciding]
-            # It is unknown which of several computed names the event really has.
+            # It is unknown which of several computed names the channel really has.
             return all(passed) if len(deciding[0].parts) > 1 else any(passed)
+
+        async def admits(event: Event) -> bool:
+            for channel in event.channels_among(chosen):
+                if await admits_on(channel, event):
+                    return True
+            return False
 
         return admits

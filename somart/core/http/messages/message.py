@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ...txn.sessions import SessionToken
     from ...validation.forms import Form
     from .asgi_types import Application
-    from .event_access import EventFilter
+    from .event_access import EventFilter, EventScreen
 
 JSON_TYPE = "application/json"
 TEXT_TYPE = "text/plain; charset=utf-8"
@@ -219,12 +219,13 @@ class Request:
 class Response:
     """A response.
 
-    * `stream`: the event names of an event stream that is sent instead of a body.
+    * `stream`: the channels of an event stream that is sent instead of a body.
     * `progress`: with `stream`, the cell and name of a progress stream that is sent instead.
     * `is_authorized`: ends the stream by returning False once the client is no longer authorized.
       It takes the number of the next event, if there is one.
     * `access`: with `stream`, whether its handler would still open it.
-    * `admits`: with `stream`, whether the client may receive an event.
+    * `admits`: with `stream`, whether the client may listen on one of an event's channels.
+    * `screen`: with `stream`, what the row policies let the client receive for an event.
     * `application`: an ASGI application that produces the response, plus `headers`.
     * `error` and `location`: the message and location of a failure, for the log.
     * `close`: whether to close the connection afterwards.
@@ -244,6 +245,7 @@ class Response:
     close: bool = False
     progress: tuple[str, str] | None = None
     admits: EventFilter | None = None
+    screen: EventScreen | None = None
     shaped: Callable[[], Awaitable[Response]] | None = None
     access: StreamPermission | None = None
     is_binary: bool = False

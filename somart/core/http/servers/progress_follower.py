@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING
@@ -11,9 +12,9 @@ import trio
 from ...base import limits
 from ...errors import SomaError
 from ...storage.interface import Conflict
-from ...txn.event_hub import NOBODY, Event
+from ...txn.event_hub import GAP, NOBODY, Event
 from ...txn.outbox.progress_log import ProgressEvent
-from ..messages.event_access import EventFilter
+from ..messages.event_access import EventScreen
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -27,9 +28,11 @@ class ProgressFollower:
     """Reads the events of a cell's stream after the event id `seen`, or else all stored ones."""
 
     def __init__(
-        self, app: App, cell: str, name: str, seen: str, admits: EventFilter | None = None
+        self, app: App, cell: str, name: str, seen: str, screen: EventScreen | None = None
     ) -> None:
-        self._admits = admits
+        self._screen = screen
+        self._clock = app.engine.clock
+        self._opened_at = self._clock()
         self._unrecorded = NOBODY if app.policies and app.policies.hides_rows else ""
         """The audience of events that were stored without one."""
         assert app.progress is not None
@@ -70,13 +73,23 @@ class ProgressFollower:
 
     async def _frames(self, events: list[ProgressEvent]) -> bytes:
         """Move the cursor past events, and return the frames of those that the client may see."""
-        admitted = {
-            rows: self._admits is None
-            or await self._admits(Event("progress", (), rows=rows or self._unrecorded))
-            for rows in {event.rows for event in events}
-        }
-        frames = [(self._advance(event), admitted[event.rows]) for event in events]
-        return "".join(frame for frame, is_admitted in frames if is_admitted).encode()
+        recent = max(self._opened_at, self._clock() - 1000 * limits.EVENT_LATE_SECONDS)
+        verdicts: dict[tuple[str, bool], Event | None] = {}
+        frames = []
+        for event in events:
+            frame, kind = self._advance(event), (event.rows, event.time < recent)
+            if kind not in verdicts:
+                verdicts[kind] = await self._screened(*kind)
+                if verdicts[kind] is GAP:
+                    frames.append(_GAP)
+            if verdicts[kind] is not None and verdicts[kind] is not GAP:
+                frames.append(frame)
+        return "".join(frames).encode()
+
+    async def _screened(self, rows: str, is_late: bool) -> Event | None:
+        late_at = -math.inf if is_late else math.inf
+        event = Event("progress", (), rows=rows or self._unrecorded, late_at=late_at)
+        return event if self._screen is None else await self._screen(event)
 
     def _advance(self, event: ProgressEvent) -> str:
         """Move the cursor past an event, and return its frame."""

@@ -41,7 +41,7 @@ def chunk(data: bytes) -> bytes:
 
 
 class EventStream:
-    """Sends the events with the given names, or all, until the client or the feed ends."""
+    """Sends the events of the given channels, or all, until the client or the feed ends."""
 
     def __init__(
         self,
@@ -53,11 +53,12 @@ class EventStream:
     ) -> None:
         self._site = site
         self._pipe = pipe
-        self._names = response.stream or ()
+        self._channels = response.stream or ()
         self._progress = response.progress
         self._is_authorized = response.is_authorized
         self._access = response.access
         self._admits = response.admits
+        self._screen = response.screen
         self._chunked = chunked
         self._sent_at = 0.0
         self._seen = seen
@@ -84,11 +85,13 @@ class EventStream:
             nursery.cancel_scope.cancel()
 
     async def _send_events(self, head: bytes) -> None:
-        events, names = self._site.app.events, self._names or None
+        events, channels = self._site.app.events, self._channels or None
         await events.catch_up()
-        with events.subscribe(names, resumes=True) as subscription:
+        with events.subscribe(channels, resumes=True) as subscription:
             history = events.history
-            missed, has_gap = history.since(self._seen, names) if self._seen else Replay([], False)
+            missed, has_gap = (
+                history.since(self._seen, channels) if self._seen else Replay([], False)
+            )
             # The client's id advances only once it has the notice and all that it has missed.
             position = b"" if missed else _id_line(history.last_id or "0").encode()
             async with self._connected(head):
@@ -99,7 +102,7 @@ class EventStream:
 
     async def _send_progress(self, head: bytes, cell: str, name: str) -> None:
         app, seconds = self._site.app, self._site.limits.keepalive_seconds
-        follower = ProgressFollower(app, cell, name, self._seen, self._admits)
+        follower = ProgressFollower(app, cell, name, self._seen, self._screen)
         with app.events.subscribe(()) as until_shutdown, follower.following():
             until_shutdown.on_close = follower.end
             async with self._connected(head):
@@ -137,7 +140,11 @@ class EventStream:
         if event is GAP:
             await self._send(_GAP)
         elif self._admits is None or await self._admits(event):
-            await self._send(frame(event, event.id))
+            shown = event if self._screen is None else await self._screen(event)
+            if shown is GAP:
+                await self._send(_id_line(event.id).encode() + _GAP)
+            elif shown is not None:
+                await self._send(frame(event, event.id))
 
     async def _watch(self, scope: trio.CancelScope) -> None:
         """Cancel `scope` when the client disconnects. Anything it sends is discarded."""

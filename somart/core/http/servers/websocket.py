@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 import trio
 from wsproto import ConnectionType, WSConnection
@@ -64,25 +65,43 @@ class SocketAccess:
         self._local = local
         self._exposure = site.app.spec.exposure
         self._stream: tuple[str, ...] | None = None
-        """The names in the last `sse(…)` that the handler returned, where none means all."""
+        """The channels in the last `sse(…)` that the handler returned, where none means all."""
         self._stream_access: StreamAccess | None = None
+        self._feed: Subscription | None = None
         self.is_denied = False
-        self._admits_chosen = site.streams.event_filter((site.cell, HANDLER), request, sender)
-        self._admits_broadcast = site.streams.event_filter(None, request, sender)
-        self.receives = site.streams.row_filter(
-            (site.cell, HANDLER), request, sender, self._is_chosen
-        )
-        """Returns whether an event is chosen for this client, and it may see it."""
+        self._admits = site.streams.event_filter(None, None, request, sender)
+        self._screen = site.streams.row_screen((site.cell, HANDLER), request, sender)
+
+    @property
+    def _channels(self) -> tuple[str, ...] | None:
+        """The channels that are chosen for this client, or None for all."""
+        if self._stream == () or (self._stream is None and not self._exposure.no_broadcast):
+            return None
+        return (*self._exposure.socket_events, *(self._stream or ()))
+
+    @contextmanager
+    def subscribed(self) -> Iterator[Subscription]:
+        """Subscribe to the client's channels, which follow the results of its messages."""
+        with self._site.app.events.subscribe(self._channels, gaps=True) as self._feed:
+            yield self._feed
+
+    def _listen_on(self, channels: tuple[str, ...] | None) -> None:
+        if self._feed is not None:
+            self._site.app.events.choose(self._feed, channels)
+
+    async def receives(self, event: Event) -> Event | None:
+        """Return what the client receives for an event: the event, `GAP` or nothing."""
+        return await self._screen(event) if await self._is_chosen(event) else None
 
     async def _is_chosen(self, event: Event) -> bool:
+        if self._channels == ():
+            return False
         if event is GAP:  # concerns every client that can receive any event
-            is_chosen = bool(self._exposure.socket_events) or self._stream is not None
-            return is_chosen or not self._exposure.no_broadcast
-        if event.name in self._exposure.socket_events:
             return True
-        if self._stream is None:
-            return not self._exposure.no_broadcast and await self._admits_broadcast(event)
-        return (not self._stream or event.name in self._stream) and await self._admits_chosen(event)
+        if not event.channels.isdisjoint(self._exposure.socket_events):
+            return True
+        may_have_others = self._stream is not None or not self._exposure.no_broadcast
+        return may_have_others and await self._admits(event)
 
     async def admit(self) -> Caller:
         """Admit the handshake, which the limits by address count. Raises RequestRejected."""
@@ -133,12 +152,21 @@ class SocketAccess:
             if not await self.is_authorized(event):
                 self.is_denied = True
                 return None
-            if event is not None and await self.receives(event):
-                return event
+            if event is not None and (shown := await self.receives(event)) is not None:
+                return shown
 
     async def handle_message(self, message: str) -> str | None:
         """Handle a message and return the response, if any. Raises RequestRejected."""
-        site, caller = self._site, await self._caller()
+        caller = await self._caller()
+        # The handler may send an event to a channel that only its result subscribes to.
+        self._listen_on(None)
+        try:
+            return await self._respond(message, caller)
+        finally:
+            self._listen_on(self._channels)
+
+    async def _respond(self, message: str, caller: Caller) -> str | None:
+        site = self._site
         CURRENT_SESSIONS.set(site.gate.sessions(self._request, self._sender))
         try:
             args = await self._counted_arguments(message, caller)
@@ -152,6 +180,9 @@ class SocketAccess:
                     self._info, stream, self._request, self._sender, message
                 )
                 self._stream, self._stream_access = stream.stream, access
+                self._admits = site.streams.event_filter(
+                    (site.cell, HANDLER), stream.stream, self._request, self._sender
+                )
                 await access.begin()
                 return to_json({"subscribed": list(stream.stream or ())})
             return None if result is None else json_or_text(result)
@@ -259,7 +290,7 @@ class SocketSession:
     # --- messages ---------------------------------------------------------------------------------
 
     async def _run_session(self, acceptance: AcceptConnection) -> None:
-        with self._site.app.events.subscribe(None, gaps=True) as feed:
+        with self._access.subscribed() as feed:
             await self._send_event(acceptance)  # only now, so that an open socket misses no event
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._ping)

@@ -20,7 +20,7 @@ _ROW_BITS = 24
 
 
 def encode_event(event: Emitted) -> str:
-    return to_json([event.name, event.content, event.published])
+    return to_json(list(event.wire_form))
 
 
 class FeedRow(NamedTuple):

@@ -1,0 +1,63 @@
+"""Warns of events that are checked for every listener, and of streams that miss their events."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.access.audiences import audience_of, channels_of, named_slot
+from ...resolve.access.channels import SentEvent, builtin_calls, may_be_equal, names_in, sent_events
+from ...resolve.access.policies import policies_of
+from ...resolve.access.protected_flow import protected_flow
+from ...resolve.annotations.access_control import PUBLIC
+from ...resolve.web.event_offers import Parts, socket_events, socket_handler
+from ..context import CheckContext, warning
+
+_ALL: Parts = ()
+"""Stands for the channels of `sse()`."""
+
+
+def check_channels(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report how the channels of events and those of streams do not fit together."""
+    streams = dict(_shared_streams(context))
+    events = sent_events(context.program) if streams else []
+    for event in (event for event in events if channels_of(event.node) is None):
+        is_shared = _ALL in streams or any(name in streams for name in event.names)
+        if is_shared and _has_limited_audience(context, event):
+            message = "this event is checked for every listener of a stream that all users share"
+            fix = (
+                'send it to the channels of its readers, as in `[to "inbox:{user}"]`, and name'
+                " them in `sse(…)`; if most listeners may see it, name the shared channel with `to`"
+            )
+            yield warning("W299", message, event.node, fix)
+    channels = {channel for event in events for channel in event.channels}
+    for name, node in streams.items():
+        is_event_name = any(name in event.names for event in events)
+        if is_event_name and not any(may_be_equal(name, channel) for channel in channels):
+            message = f"this stream receives no '{name[0]}' events, which go to other channels"
+            yield warning("W298", message, node, "name the channel that their `to` has")
+
+
+def _shared_streams(context: CheckContext) -> Iterator[tuple[Parts, n.Node]]:
+    """Yield the channels that are the same for every listener, each with where it is named."""
+    program = context.program
+    for body in (body for body in context.bodies if not body.is_test):
+        for call in builtin_calls(program, body, "sse"):
+            names = [name for arg in call.args for name in names_in(program, body, arg)]
+            yield from ((name, call) for name in names or [_ALL] if len(name) < 2)
+    if handler := socket_handler(program):
+        yield from (((name,), handler) for name in socket_events(program))
+
+
+def _has_limited_audience(context: CheckContext, event: SentEvent) -> bool:
+    if not policies_of(context.program):
+        return False
+    flow = protected_flow(context.program)
+    if not (audiences := audience_of(event.node)):
+        return flow.is_protected(event.body)
+    for audience in (audience for audience in audiences if audience.kind != PUBLIC):
+        slot = named_slot(context.program, event.body, audience)
+        if slot is None or flow.hides(slot[1]):
+            return True
+    return False
