@@ -10,7 +10,7 @@ from itertools import groupby
 from somart.core.base import limits
 from somart.core.model import query as q
 from somart.core.model.query_joins import JOIN_ROWS_PER_KEY
-from somart.core.model.query_plan import Access, Layout, Plan, Route, equality_ranges, shape_of
+from somart.core.model.query_plan import Access, Layout, Plan, equality_ranges, shape_of
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
@@ -457,7 +457,7 @@ class _CallCost:
 def _query_cost(costs: ProgramCosts, run: Run) -> Cost:
     lambdas: dict[object, Cost] = {}
     cases = _cases_that_may_warn(costs, run, lambdas) if costs.warnings_only else costs.cases(run)
-    total = _either(_QueryCost(costs, case, lambdas).cost() for case in cases)
+    total = _either(_QueryCost(costs, run, case, lambdas).cost() for case in cases)
     for pipeline in run.pipelines:
         if pipeline.source and pipeline.policies and costs.is_restricted:
             total = _with_policy_filters(costs, pipeline.source.slot, pipeline.policies, total)
@@ -477,29 +477,29 @@ def _cases_that_may_warn(
     """
     selective: dict[tuple[int, ...], bool] = {}  # by slot and clause, which the orders share
 
-    def is_selective(slot: FoundSlot, clause: q.Clause) -> bool:
-        key = id(slot[1]), *map(id, clause)
+    def is_selective(case: Case, clause: q.Clause) -> bool:
+        key = id(case.source.slot[1]), *map(id, clause)
         if key not in selective:
-            selective[key] = _is_selective(costs.plans.layout(slot), clause)
+            selective[key] = _is_selective(costs.plans.layout(case.source.slot), case, clause)
         return selective[key]
 
     for _, group in groupby(costs.cases(run), key=lambda case: id(case.pipeline)):
         first, *others = group
         yield first
-        if others and _QueryCost(costs, first, lambdas).may_warn_in_any_range(others):
+        if others and _QueryCost(costs, run, first, lambdas).may_warn_in_any_range(others):
             yield from others
             continue
         for case in others:
-            if case.unplanned or not all(is_selective(case.source.slot, x) for x in case.clauses):
+            if case.unplanned or not all(is_selective(case, x) for x in case.clauses):
                 yield case
 
 
-def _is_selective(layout: Layout, clause: q.Clause) -> bool:
+def _is_selective(layout: Layout, case: Case, clause: q.Clause) -> bool:
     """Return whether each narrowest range of a clause has an equality that is no yes-or-no test."""
     ranges = list(equality_ranges(layout, *shape_of([clause])))
     most = max(map(len, ranges), default=0)
     narrowest = [[clause[at] for at in equal] for equal in ranges if len(equal) == most]
-    return bool(narrowest) and not any(all(map(_is_flag, equal)) for equal in narrowest)
+    return bool(narrowest) and not any(all(map(case.is_share, equal)) for equal in narrowest)
 
 
 def _with_policy_filters(
@@ -542,16 +542,23 @@ def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int)
     return found
 
 
-def _is_flag(comparison: q.Comparison[Term]) -> bool:
-    column, _, operand = comparison
-    return bool(column.endswith(":Bool") or operand.node == _UNIT)
+def _is_confined(case: Case, plan: Plan) -> bool:
+    """Return whether some route of a plan reads only within keys or closed ranges."""
+
+    def confines(access: Access, clause: q.Clause) -> bool:
+        ops = {clause[at].op for at in access.used if not case.is_share(clause[at])}
+        return bool(ops & {q.EQUAL, q.IN, q.PREFIX}) or {op[0] for op in ops} >= {"<", ">"}
+
+    return any(x.accesses and all(map(confines, x.accesses, case.clauses)) for x in plan.routes)
 
 
 class _QueryCost:
     """The cost of one case of a query. Its cases share the costs of their `lambdas`."""
 
-    def __init__(self, costs: ProgramCosts, case: Case, lambdas: dict[object, Cost]) -> None:
-        self._lambdas = lambdas
+    def __init__(
+        self, costs: ProgramCosts, run: Run, case: Case, lambdas: dict[object, Cost]
+    ) -> None:
+        self._run, self._lambdas = run, lambdas
         self._costs, self._case, self._slot = costs, case, case.source.slot
         self._plan: Plan = costs.plans.plan(case)
         self._route, self._read = self._plan.routes[0], case.pipeline.read
@@ -559,8 +566,7 @@ class _QueryCost:
     def cost(self) -> Cost:
         pipeline, route = self._case.pipeline, self._route
         total = self._reads()
-        is_streamed = bool(pipeline.stages) and pipeline.stages[-1][1].method == "response"
-        if is_streamed and total.growth and (route.sorts or self._plan.order == ()):
+        if self._is_streamed() and total.growth and (route.sorts or self._plan.order == ()):
             text = f"grows with the rows of {self._slot[1].name} that it streams"
             total = _unbounded(Growth.KEY, text, self._read)
         if not total.growth:
@@ -579,6 +585,8 @@ class _QueryCost:
         if self._plan.indexes and (scan := self._costs.missing_index(self._slot[1], self._read)):
             capacity = capacity_of(self._slot)
             total += Cost(Bound.of(capacity)) if capacity else scan
+        if self._case.parent:
+            total += self._costs.reads(self._case.parent.parent, ONE, ONE)
         total += self._counted_entries()
         is_log = self._case.source.part == "list"
         return total + self._costs.reads(self._slot, ONE, ONE) if is_log else total
@@ -613,14 +621,10 @@ class _QueryCost:
     def _may_read_all(self) -> bool:
         """Return whether no route confines a persistent slot to some key or closed range."""
         is_persistent = slot_annotations(self._costs.code.program, self._slot[1]).persistent
-        return is_persistent and not any(map(self._is_confined, self._plan.routes))
+        return is_persistent and not self._is_confined()
 
-    def _is_confined(self, route: Route) -> bool:
-        for access, clause in zip(route.accesses or (), self._case.clauses, strict=False):
-            ops = {clause[at].op for at in access.used if not _is_flag(clause[at])}
-            if not (ops & {q.EQUAL, q.IN, q.PREFIX} or {op[0] for op in ops} >= {"<", ">"}):
-                return False
-        return bool(route.accesses)
+    def _is_confined(self) -> bool:
+        return _is_confined(self._case, self._plan)
 
     def _reads(self) -> Cost:
         extent, ranges, name = extent_of(self._case, self._plan), self._ranges(), self._slot[1].name
@@ -644,7 +648,9 @@ class _QueryCost:
             return self._costs.reads(self._slot, rows, trips)
         if self._plan.fold is not None:
             return self._folded(self._plan.fold.access)
-        reason = ""
+        if (narrower := self._narrower_rows()) and not self._is_confined():
+            return _unbounded(Growth.KEY, f"grows with {narrower}", self._read)
+        reason, is_page = "", extent is Extent.UNTIL_FULL
         if (policy := self._case.unplanned) and extent is not Extent.RANGES:
             # A caller who may read none of the rows never fills a page.
             extent = full_extent(self._plan)
@@ -664,13 +670,32 @@ class _QueryCost:
             text = f"the distinct values of {column_text(self._plan.grouped)} in {name}"
             if self._plan.tail[-1].name == "tally":
                 text = f"{ENTRIES} of {name}{selection_text(self._case, self._route.accesses)}"
-        warns = is_report and self._may_read_all()
+        warns = (is_report or is_page) and self._may_read_all()
         advice = advice if warns else ""
         return _unbounded(Growth.KEY, f"grows with {text}{reason}", self._read, warns, advice)
 
+    def _narrower_rows(self) -> str:
+        """Describe the rows of one key, to which a race confines the query, or return ""."""
+        plans, case = self._costs.plans, self._case
+        if self._is_streamed():  # it runs no race
+            return ""
+        for join, partners, narrowed, is_certain in plans.joins(self._run):
+            own = [x for x in narrowed if x.pipeline.read is self._read]
+            own = [x for x in own if x.is_restricted == case.is_restricted]
+            # The rows with a value, such as the buyers of a country, may be a share of their slot.
+            are_links = is_certain and join.position is not None
+            if are_links and own and all(_is_confined(x, plans.plan(x)) for x in (*partners, *own)):
+                links = selection_text(partners[0], plans.plan(partners[0]).routes[0].accesses)
+                return f"the rows of {join.source.slot[1].name}{links}, and the rows they select"
+        return ""
+
+    def _is_streamed(self) -> bool:
+        stages = self._case.pipeline.stages
+        return bool(stages) and stages[-1][1].method == "response"
+
     def _folded(self, access: Access) -> Cost:
         """Return the cost of a fold, which sends few rows but visits an entry for each."""
-        if all(_is_flag(self._case.clauses[0][at]) for at in access.used):
+        if all(self._case.is_share(self._case.clauses[0][at]) for at in access.used):
             return self._costs.scan(self._slot[1], self._read, f", as the store folds {ENTRIES}")
         selection = selection_text(self._case, (access,) * len(self._case.clauses))
         return _unbounded(
@@ -680,7 +705,7 @@ class _QueryCost:
     def _has_only_flags(self) -> bool:
         """Return whether a range is selected by yes-or-no tests, and so is a share of the slot."""
         return any(
-            all(_is_flag(clause[at]) for at in one.used)
+            all(self._case.is_share(clause[at]) for at in one.used)
             for one, clause in zip(self._route.accesses or (), self._case.clauses, strict=False)
         )
 

@@ -33,6 +33,7 @@ class Join(NamedTuple):
 
     Of a tuple key, it is the component at `position`. If it `is_exact`, the join is all that the
     filter's own condition leaves to its lambda. If it `intersects`, it needs several such rows.
+    The filter may also pass the rows that satisfy `otherwise`, as in `own || followed`.
     """
 
     lookup: Term
@@ -42,6 +43,7 @@ class Join(NamedTuple):
     condition: Condition
     is_exact: bool
     intersects: bool
+    otherwise: Condition
 
 
 class _Lookup(NamedTuple):
@@ -62,16 +64,47 @@ def joins_of(
     finder = _LookupFinder(columns.code, columns.source)
     reader, test = _LookupReader(finder, scope), finder.applied(scope, row)
     whole = test and reader.read(test, holds)
+    alternatives: list[Condition] = []
+    joined = _without_own_alternatives(whole, alternatives)
     for number, lookup in enumerate(finder.lookups.values()):
         term, column, source, position, components = lookup
-        condition = _of_lookup(whole, number)
+        condition = _of_lookup(joined, number)
         if any(isinstance(x, Comparison) and needs_row(x) for x in parts_of(condition)):
             known = ((path, value) for path, value in components if reader.is_invariant(value))
             parts = [*(reader.compare(path, q.EQUAL, value) for path, value in known), condition]
             others = reader.other_links(number, lookup)
-            is_exact = position is None and _is_covered(whole, number, own)
+            is_exact = position is None and not alternatives and _is_covered(whole, number, own)
             condition = junction("&&", [*parts, *others])
-            yield Join(term, column, source, position, condition, is_exact, bool(others))
+            otherwise = junction("||", alternatives)
+            yield Join(term, column, source, position, condition, is_exact, bool(others), otherwise)
+
+
+def _without_own_alternatives(condition: Condition, removed: list[Condition]) -> Condition:
+    """Take out of each `||` with a lookup the parts that select rows by their own columns.
+
+    A row that passes the condition passes the result, or one of the parts that were `removed`.
+    """
+    match condition:
+        case Junction(connective, parts) if _looks_up(condition):
+            own = [x for x in parts if connective == "||" and _selects_rows(x)]
+            removed += own
+            rest = (part for part in parts if not any(part is x for x in own))
+            return junction(connective, [_without_own_alternatives(x, removed) for x in rest])
+        case Split(test, then, otherwise):
+            return Split(test, *(_without_own_alternatives(x, removed) for x in (then, otherwise)))
+    return condition
+
+
+def _looks_up(condition: Condition) -> bool:
+    columns = (x.column for x in parts_of(condition) if isinstance(x, Comparison))
+    return any(column.startswith(f"|{_JOIN}") for column in columns)
+
+
+def _selects_rows(condition: Condition) -> bool:
+    """Return whether an index of the query's own slot can find the rows that pass a test."""
+    comparisons = [x for x in parts_of(condition) if isinstance(x, Comparison)]
+    has_ranges = all(x.op in (q.EQUAL, q.IN) and not q.is_state(x.column) for x in comparisons)
+    return bool(comparisons) and has_ranges and not (_looks_up(condition) or may_fail(condition))
 
 
 def _is_covered(whole: Condition, number: int, own: Condition) -> bool:

@@ -10,13 +10,22 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from somart.core.model.query import EQUAL, Comparison, Step, head_length, late_selection, with_step
+from somart.core.model.query import (
+    EQUAL,
+    Alternatives,
+    Comparison,
+    Step,
+    head_length,
+    late_selection,
+    with_step,
+)
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
 from ..frontend.catalogue.builtins import TEXT_SEARCH, Effect
 from ..frontend.program import Program, per_program
+from ..resolve.annotations.scale_settings import BOUNDED
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.scopes import Var
@@ -115,6 +124,9 @@ class ProgramPipelines:
         listing = (one.body for one in reads if code.source(one.body, one.node))
         self.listing = {id(body.root) for body in code.graph.reaching(listing)}
         """The ids of the roots of the bodies that may list a slot."""
+        claims = (x for x in code.graph.bodies if x.handler and BOUNDED in x.handler.annotations)
+        self.bounded = {id(body.root) for body in code.graph.reachable(claims)}
+        """Those of the `[bounded]` handlers, and of all that they call."""
 
     def of(self, body: Body) -> Instance:
         """Return the instance that takes and returns ordinary values."""
@@ -339,6 +351,8 @@ class _Tracer:
         if source := self._code.source(self._body, node):
             is_filtered = self._code.is_filtered(self._body, source.slot[1])
             policies = self._program.policy_filters(source) if is_filtered else ()
+            if id(self._body.root) in self._program.bounded:  # each alternative gets its index
+                policies = tuple(x._replace(alternatives=Alternatives()) for x in policies)
             return (Pipeline(source, instance, node, policies=policies),)
         if isinstance(node, n.If | n.Match):
             return self._merged(self._flow.results[id(node)])

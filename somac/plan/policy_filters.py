@@ -8,6 +8,7 @@ queries. `somart/core/queries/policies.py` evaluates the filters.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from functools import partial
 from itertools import combinations
 from typing import NamedTuple, cast
 
@@ -20,11 +21,14 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.base.limits import POLICY_FIXED_COLUMNS
 from ..frontend.catalogue.builtins import has_trait
 from ..resolve.access.policies import RowPolicy, restricting
+from ..resolve.annotations.scale_settings import shards_of
 from ..resolve.code.call_syntax import literal_string
 from ..typecheck import model as t
 from .code import Code, Source
 from .columns import ColumnFinder, Path, Term, inlined_terms
 from .conditions import Condition, ConditionReader, junction, operands_of, parts_of
+from .parent_tenants import ParentTenant, parent_tenants
+from .policy_alternatives import alternatives_of, is_personal
 
 _OTHER_USE = ""
 """Stands for a use of the row or key that no equality can replace."""
@@ -44,21 +48,47 @@ class Reading(NamedTuple):
 class PolicyFilter(NamedTuple):
     """Conditions that hold for each row that `policy` lets the caller read.
 
-    The `readings` with more columns come first, and the last one has none.
+    The `readings` with more columns come first, and the last one has none. One of them may get the
+    tenant from the `parents`. `shares` has the ids of the comparisons that do not select the rows
+    of one caller, and so may select any number.
     """
 
     policy: RowPolicy
     readings: tuple[Reading, ...]
+    alternatives: q.Alternatives
+    parents: tuple[ParentTenant, ...]
+    shares: frozenset[int]
+
+    def parent(self, fixed: Collection[str]) -> ParentTenant | None:
+        """Return the foreign key that implies the tenant, unless a query has `fixed` that."""
+        return next((x for x in self.parents if x.column in fixed and x.tenant not in fixed), None)
 
     def reading(self, fixed: Collection[str]) -> Reading:
         """Return the reading for a query whose equalities fix some columns."""
+        if parent := self.parent(fixed):
+            fixed = (*fixed, parent.tenant)
         return next(x for x in self.readings if all(column in fixed for column in x.columns))
 
 
 def policy_filters(code: Code, source: Source) -> tuple[PolicyFilter, ...]:
     """Return a filter for each policy that can hide rows of a source."""
     policies = restricting(code.program, source.slot[1])
-    return tuple(PolicyFilter(x, tuple(_readings(code, source, x))[::-1]) for x in policies)
+    return tuple(_policy_filter(code, source, policy) for policy in policies)
+
+
+def _policy_filter(code: Code, source: Source, policy: RowPolicy) -> PolicyFilter:
+    readings = tuple(_readings(code, source, policy))[::-1]
+    conditions = [reading.condition for reading in readings]
+    is_of_caller = partial(is_personal, code, policy)
+    alternatives = alternatives_of(conditions, is_of_caller)
+    cell, slot = source.slot
+    if slot.name in shards_of(cell):  # a read of the caller's rows would involve all shards
+        alternatives = alternatives._replace(personal=())
+    used = {column for reading in readings for column in reading.columns}
+    parents = tuple(key for key in parent_tenants(code, source.slot) if key.tenant in used)
+    comparisons = (x for whole in conditions for x in parts_of(whole) if isinstance(x, Comparison))
+    shares = frozenset(id(x) for x in comparisons if not is_of_caller(x))
+    return PolicyFilter(policy, readings, alternatives, parents, shares)
 
 
 def _readings(code: Code, source: Source, policy: RowPolicy) -> Iterator[Reading]:

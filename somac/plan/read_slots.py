@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import partial, reduce
 
 from somart.core.base.limits import QUERY_PROBE_KEYS
 from somart.core.model import query as q
@@ -19,6 +19,7 @@ from ..resolve.code.name_resolution import FoundSlot
 from ..resolve.stored.stored_names import stored_names
 from .code import Code
 from .key_fields import key_field
+from .policy_filters import PolicyFilter
 from .read_lists import Collections
 from .read_terms import Choice, Items, PendingQuery, Record, Symbol, TermBuilder, Unplannable
 from .stages import Stage, Steps
@@ -140,6 +141,8 @@ class SlotReads:
         hides, (skipped, needed) = self._hides_rows(slot), self._window(query)
         steps = None if is_scan else query.steps
         detail = r.QueryRead(*self._name(slot), part, steps, _is_narrowed(query))
+        alternatives = q.merged_alternatives(policy.alternatives for policy in query.policies)
+        detail = detail._replace(alternatives=alternatives)
         for stage, args in query.stages:
             if stage.ranking and build.is_given(args[-1]):
                 detail = detail._replace(
@@ -160,10 +163,24 @@ class SlotReads:
             return result._replace(tests=(*result.tests, build.add(r.AFTER, None, key, skipped)))
         return result
 
+    def fixed_values(self, policies: Sequence[PolicyFilter], condition: int) -> dict[str, int]:
+        """Return the value that a condition gives to each column of the policies' readings."""
+        build = self._build
+        columns = (x for policy in policies for reading in policy.readings for x in reading.columns)
+        values = {column: build.fixed_value(condition, column) for column in columns}
+        for key in (key for policy in policies for key in policy.parents):
+            reference = build.fixed_value(condition, key.column)
+            if values[key.tenant] == build.unit != reference:
+                is_given = build.negated(build.is_unit(reference))
+                read = partial(build.read, r.ROW, self._name(key.parent), reference)
+                parent = build.under((is_given,), read)
+                values[key.tenant] = build.term(reduce(build.field, key.fields, parent))
+        return values
+
     def _listed_row(self, query: PendingQuery, key: int) -> Symbol:
         """Return the row of each key of a query."""
         build, slot = self._build, query.source.slot
-        values = {x: build.fixed_value(query.condition, x) for x in query.policy_columns}
+        values = self.fixed_values(query.policies, query.condition)
         names = {x: field[1] for x in values if (field := _PLAIN_FIELD.fullmatch(x))}
         fixed = {names[x]: values[x] for x in names if values[x] != build.unit}
         needs_values = query.source.part != "keys" or self._tests_values(slot)

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from somart.core.model import read_plan as r
-from somart.core.model.query import EQUAL, Columns, Criterion, Step
+from somart.core.model.query import EQUAL, Criterion, Step
 from somart.core.model.read_plan import Term, Terms
 
 from ..frontend import nodes as n
 from .code import Source, text_of
+from .policy_filters import PolicyFilter
 from .stages import Stage
 
 
@@ -57,8 +58,7 @@ class PendingQuery(NamedTuple):
     condition: int
     steps: tuple[Step, ...] = ()
     stages: tuple[tuple[Stage, tuple[Symbol, ...]], ...] = ()
-    policy_columns: Columns = ()
-    """The columns whose equalities the policies are planned with."""
+    policies: Sequence[PolicyFilter] = ()
 
 
 Symbol = int | Choice | Record | Listed | Items | Function | PendingQuery

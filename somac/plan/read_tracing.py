@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product
 
@@ -377,27 +377,30 @@ class _Frame:
         run = instance.runs.get(id(node))
         pipelines = run.pipelines if run else instance.deferred.get(id(node))
         policies = pipelines[0].policies if pipelines and slots.is_restricted else ()
-        columns = {x: None for policy in policies for read in policy.readings for x in read.columns}
         readable = partial(self._readable, policies)
-        query = PendingQuery(source, readable, build.true, policy_columns=(*columns,))
+        query = PendingQuery(source, readable, build.true, policies=policies)
         return query if pipelines else slots.run(query, is_scan=True)
 
     def _readable(self, policies: Sequence[PolicyFilter], own: int) -> int:
         """Return the condition of the policies, for a query with its `own` one."""
         build, caller, parts = self._build, self._trace.slots.caller, []
-        for policy, readings in policies:
-            part = self._trace.with_rights(True, partial(self._reading, policy.body, readings, own))
+        for planned in policies:
+            policy, fixed = planned.policy, self._trace.slots.fixed_values([planned], own)
+            reading = partial(self._reading, policy.body, planned.readings, fixed)
+            part = self._trace.with_rights(True, reading)
             is_anonymous = build.is_unit(build.field(caller, "user"))
             parts.append(part if policy.is_public else choice(is_anonymous, build.false, part))
         return build.all_of(*map(build.term, parts))
 
-    def _reading(self, policy: Body, readings: Sequence[Reading], own: int) -> Symbol:
-        """Return the first reading of a policy whose columns a query's `own` condition fixes."""
+    def _reading(
+        self, policy: Body, readings: Sequence[Reading], fixed: Mapping[str, int]
+    ) -> Symbol:
+        """Return the first reading of a policy for whose columns a query has `fixed` values."""
         build, ((columns, condition, is_exact), *rest) = self._build, readings
         if not is_exact:  # the statement then fetches the rows of a count, for the policy to test
             condition = Junction("&&", (condition, None))
-        values = {column: build.fixed_value(own, column) for column in columns}
-        otherwise = partial(self._reading, policy, rest, own)
+        values = {column: fixed[column] for column in columns}
+        otherwise = partial(self._reading, policy, rest, fixed)
         if build.unit in values.values():
             return otherwise()
         params = self._code.resolution.scopes(policy).function.variables

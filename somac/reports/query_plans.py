@@ -75,6 +75,8 @@ def plans(program: Program) -> Iterator[QueryPlan]:
             yield _query_plan(program, body, run, cases, own)
         for join in planned.joins(run):
             yield _query_plan(program, body, run, join.partners, [])
+        if keys := planned.callers_keys(run):
+            yield _query_plan(program, body, run, keys, [])
 
 
 def _query_plan(

@@ -213,7 +213,7 @@ class QueryLowering:
             pipeline, *_ = instance.deferred.get(id(node)) or instance.runs[id(node)].pipelines
             args = [lowering.slot_path(*source.slot), string(source.part)]
             if pipeline.policies:
-                args.append(self._conditions.policies(source.slot, pipeline.policies))
+                args.append(self._conditions.policies(source, pipeline.policies))
             return PyExpr(f"{lowering.use('std')}.slot_query({', '.join(args)})")
         if id(node) in instance.calls:
             return lowering.copy_call(

@@ -15,14 +15,15 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.source import Span
+from ...plan.code import Source
 from ...plan.columns import Term, inlined_terms
 from ...plan.conditions import Condition
 from ...plan.joins import Join
+from ...plan.parent_tenants import ParentTenant
 from ...plan.pipelines import Instance, pipelines_of
 from ...plan.policy_filters import PolicyFilter, Reading
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.code.scopes import Var
 from ..analysis import type_inference as k
 from ..analysis.effect_analysis import EffectAnalysis
@@ -74,13 +75,16 @@ class ConditionLowering:
         self._types = self._code.types
         self._column = lowering.module.plans.column
 
-    def policies(self, slot: FoundSlot, filters: Sequence[PolicyFilter]) -> str:
+    def policies(self, source: Source, filters: Sequence[PolicyFilter]) -> str:
         """Return the call of the method that all queries of a slot share for its read policies."""
-        lowering, (_, declared) = self._lowering, slot
+        lowering, (_, declared) = self._lowering, source.slot
         methods = lowering.module.queries_of(lowering.host.routine.cell)
+        shared = pipelines_of(lowering.routines.program).policy_filters(source)
         if (name := methods.policies_of(declared, lowering.is_straight)) is None:
-            method = self._policy_method(declared, filters)
+            method = self._policy_method(declared, shared)
             name = methods.add_policies(declared, lowering.is_straight, method)
+        if any(x.alternatives != y.alternatives for x, y in zip(filters, shared, strict=True)):
+            return f"std.with_indexed_alternatives(self.{name}())"
         return f"self.{name}()"
 
     def _policy_method(self, slot: n.Slot, filters: Sequence[PolicyFilter]) -> QueryMethod:
@@ -117,7 +121,18 @@ class ConditionLowering:
             args.append(f"[{', '.join(readings)}]")
         if planned.policy.is_public:
             args.append("is_public=True")
+        for kind, columns in planned.alternatives._asdict().items():
+            if columns:
+                listed = tuple_of(list(map(self._column, columns)))
+                args.append(f"alternatives=std.Alternatives({kind}={listed})")
+        if planned.parents:
+            args.append(f"parents=[{', '.join(map(self._parent_tenant, planned.parents))}]")
         return f"std.PolicyFilter({', '.join(args)})"
+
+    def _parent_tenant(self, key: ParentTenant) -> str:
+        parent = self._lowering.slot_path(*key.parent)
+        args = string(key.column), string(key.tenant), parent, literal(key.fields)
+        return f"std.ParentTenant({', '.join(args)})"
 
     def join(self, join: Join) -> str:
         """Return a `somart.core.queries.joins.Join`."""
@@ -127,6 +142,8 @@ class ConditionLowering:
             args.append("is_exact=True")
         if join.intersects:
             args.append("intersects=True")
+        if join.otherwise is not False:
+            args.append(f"otherwise={self.condition(join.otherwise)}")
         return f"std.Join({', '.join(args)})"
 
     def condition(self, condition: Condition) -> str:

@@ -13,7 +13,7 @@ from typing import Any
 
 from ..base.data_files import frozen, read_json
 from .index_spec import step_text
-from .query import Columns, Criterion, Shape, Step
+from .query import Alternatives, Columns, Criterion, Shape, Step
 from .query_plan import Access, AccessPaths, Fold, Index, Route
 from .read_plan import COMPARE, QUERY, QueryRead, Term, Terms
 from .row_expression import step_of
@@ -104,5 +104,7 @@ class PlanFile:
             detail = self._criterion(detail)
         elif op == QUERY:
             steps = detail["steps"] and tuple(map(self._step, detail["steps"]))
-            detail = QueryRead(**detail)._replace(steps=steps)
+            named = detail.get("alternatives", {})
+            alternatives = Alternatives(**{kind: self._columns(named[kind]) for kind in named})
+            detail = QueryRead(**detail)._replace(steps=steps, alternatives=alternatives)
         return Term(op, detail, tuple(record.get("inputs", ())))

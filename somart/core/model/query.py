@@ -227,6 +227,80 @@ def _further(own: Clause, other: Clause) -> Clause | None:
     return tuple(added)
 
 
+class Alternatives(NamedTuple):
+    """The columns that only some alternatives of a read policy compare.
+
+    Those of `t.owner == user || t.assignee == user` are `personal`, since each alternative selects
+    the rows of one caller. Those of `t.open || t.owner == user` are `common`.
+    """
+
+    personal: Columns = ()
+    common: Columns = ()
+
+    def beside(
+        self, clauses: Clauses, readable: Clauses, is_unit: Callable[[Any], bool]
+    ) -> Clauses:
+        """Return the part of `readable` that selects ranges together with a query's `clauses`.
+
+        A query with a key of its own keeps its ranges, or it would need an index for each
+        alternative. A search has no ranges by which to notice that the caller has few rows.
+        """
+        if not (self.personal or self.common):
+            return readable
+        if any(is_searched(x.column) for clause in clauses for x in clause):
+            return _without(readable, self.common)
+        if all(any(_is_key(x, is_unit) for x in clause) for clause in clauses):
+            return _without(readable, (*self.personal, *self.common))
+        return readable
+
+    def of_caller(self, clauses: Clauses, readable: Clauses) -> Clauses:
+        """Return clauses for the caller's rows, which a query may read instead of its `clauses`.
+
+        There are none if its filters could fail for a row that its own ranges leave out.
+        """
+        own = _without(readable, self.common)
+        is_personal = all(any(x.column in self.personal for x in clause) for clause in own)
+        if not is_personal or any(map(_may_fail_outside, clauses)):
+            return NEVER
+        return [tuple(x for x in clause if x != OPAQUE) for clause in own]
+
+
+def merged_alternatives(of_policies: Iterable[Alternatives]) -> Alternatives:
+    """Return the alternatives of all read policies of a slot."""
+    personal: Columns = ()
+    common: Columns = ()
+    for alternatives in of_policies:
+        personal += alternatives.personal
+        common += alternatives.common
+    return Alternatives(personal, tuple(column for column in common if column not in personal))
+
+
+def _is_key(comparison: Comparison[Any], is_unit: Callable[[Any], bool]) -> bool:
+    column, op, operand = comparison
+    return op in (EQUAL, IN) and not column.endswith(":Bool") and not is_unit(operand)
+
+
+def _may_fail_outside(clause: Clause) -> bool:
+    """Return whether a test that may fail precedes the first equality of a clause."""
+    for column, op, _ in clause:
+        if op == RESIDUAL or is_untyped(column) or is_computed(column):
+            return any(x.op in (EQUAL, IN) for x in clause)
+        if op in (EQUAL, IN):
+            break
+    return False
+
+
+def _without(clauses: Clauses, columns: Columns) -> Clauses:
+    """Return clauses that leave the comparisons of some columns to the policies."""
+    distinct: Clauses = []
+    for clause in clauses:
+        if any(x.column in columns for x in clause):
+            clause = (*(x for x in clause if x.column not in columns and x != OPAQUE), OPAQUE)
+        if clause not in distinct:
+            distinct.append(clause)
+    return clauses if distinct == clauses else distinct
+
+
 StepName = Literal[
     "filter",
     "sort",

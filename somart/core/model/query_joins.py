@@ -6,7 +6,7 @@ The *partners* of a query are the keys of the other slot whose rows may pass its
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import cache
 from typing import Any
 
@@ -65,11 +65,20 @@ def _values_if_missing(column: str) -> list[Any]:
     return []
 
 
-def is_narrower(joined: Plan, route: Route) -> bool:
-    """Return whether the plan with an IN after each clause uses that, and all that `route` does."""
+def is_narrower(joined: Plan, among: Collection[str], required: Collection[q.Criterion]) -> bool:
+    """Return whether each range of a plan is selected by a column of `among`, and by `required`."""
     better = joined.routes[joined.routes[0].races]
-    before = [access.used for access in route.accesses or ()] or [set()] * len(joined.clauses)
-    return better.accesses is not None and all(
-        access.used >= {*used, len(clause) - 1}
-        for access, used, clause in zip(better.accesses, before, joined.clauses, strict=True)
-    )
+    if better.accesses is None:
+        return False
+    for access, clause in zip(better.accesses, joined.clauses, strict=True):
+        used = {clause[at] for at in access.used}
+        if not used.issuperset(required) or not any(x.column in among for x in used):
+            return False
+    return True
+
+
+def shared_criteria(plan: Plan, route: Route) -> set[q.Criterion]:
+    """Return the criteria that select each range of a route."""
+    pairs = zip(route.accesses or (), plan.clauses, strict=False)
+    used = [{clause[at] for at in access.used} for access, clause in pairs]
+    return set.intersection(*used) if used else set()

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from .query import Step
+from .query import Alternatives, Step
 
 CONSTANT, VARIANT, SETTING, ARGUMENT, CALLER = "const", "variant", "setting", "arg", "caller"
 """The leaves. `CALLER` has the fields of a request, or is `()` for the system."""
@@ -54,6 +54,7 @@ class QueryRead(NamedTuple):
 
     If it `is_narrowed`, it skips many rows of its ranges when it reads them step by step.
     If it is `ranked_by` a measure and a direction, the items that it needs are groups of a fold.
+    The `alternatives` are those of the slot's read policies.
     """
 
     cell: str
@@ -62,6 +63,7 @@ class QueryRead(NamedTuple):
     steps: tuple[Step, ...] | None
     is_narrowed: bool = False
     ranked_by: tuple[int | None, bool] | None = None
+    alternatives: Alternatives = Alternatives()
 
 
 class Term(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import compress
 from operator import not_
 from typing import NamedTuple, Protocol, cast
@@ -119,12 +120,12 @@ class SlotPolicy:
         return cast("Transaction", VisibleRows(keys, self.visible))
 
     def cursor(self, cursor: Cursor, table: TableHandle, has_values: bool) -> Cursor:
-        def select(rows: list[Item]) -> Sequence[Item]:
-            if not has_values:
-                return self.visible(without_values(key for key, _ in rows))
-            return self.slot.translated(rows, table)
+        return cast("Cursor", VisibleCursor(cursor, partial(self.selected, table, has_values)))
 
-        return cast("Cursor", VisibleCursor(cursor, select))
+    def selected(self, table: TableHandle, has_values: bool, rows: list[Item]) -> Sequence[Item]:
+        if not has_values:
+            return self.visible(without_values(key for key, _ in rows))
+        return self.slot.translated(rows, table)
 
     def visible(self, rows: list[Item]) -> list[Item]:
         if is_restricted(caller := current_caller()):

@@ -11,6 +11,7 @@ from ..base import limits
 from ..errors import FAILURES
 from ..model.query import (
     ALWAYS,
+    Clauses,
     bound,
     equalities,
     has_items,
@@ -33,9 +34,10 @@ from ..txn.slots.range_selectors import Operands, Ranges
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value, Variant
+from .caller_rows import CallerRace
 from .conditions import normal_form, resolved
-from .joins import Join, JoinRace
-from .policies import PolicyFilter, readable_rows
+from .joins import JoinRace
+from .policies import PolicyFilter, Readable, readable_rows
 from .search_keys import Candidates, KeyOrder
 from .search_rows import SearchRows
 from .sorting import Sorter, SortKey, applied
@@ -49,12 +51,13 @@ from .stages import (
     needed_items,
     through,
 )
-from .streams import Filtered, Items, Paged, Pause, Stream, Window
+from .streams import Filtered, Items, Paged, Pause, Stream, Visible, Window
 from .substrings import required_substrings
 
 Fold = Callable[[Stream], Awaitable[Value]]
+ReadRows = Callable[[int], Awaitable[list[Row]]]
 
-
+_ALL_ROWS = Readable(ALWAYS)
 _OF_NO_ITEMS = TakeStage(0), DropStage(0)
 _head_length = lru_cache(limits.QUERY_PLANS)(head_length)
 
@@ -70,18 +73,27 @@ async def execution_of(
     for stage in filters:
         conditions.append(await resolved(stage.condition, operands))
     template = normal_form(*conditions)
-    readable, is_decided = ALWAYS, False
+    own: Clauses = []
+    readable, is_decided = _ALL_ROWS, False
+    joins = [join for stage in filters for join in stage.joins]
+    if policies or joins:
+        own = [bound(clause, operands) for clause in template]
     if policies:
-        clauses = [bound(clause, operands) for clause in template]
-        readable, is_exact = await fetched(readable_rows, slot, policies, equalities(clauses))
-        is_decided = is_exact and leaves_nothing_out(clauses, readable)
-        if readable is not ALWAYS:  # the caller's values may contradict some of the clauses
-            template, operands = template_of(within(clauses, readable))
+        readable = await fetched(readable_rows, slot, policies, equalities(own))
+        selecting = readable.beside(own)
+        is_decided = readable.is_exact and leaves_nothing_out(own, selecting)
+        if selecting is not ALWAYS:  # the caller's values may contradict some of the clauses
+            template, operands = template_of(within(own, selecting))
     if part == "list":
-        is_log = bool(readable) and await fetched(_has_records, slot)
+        is_log = bool(readable.clauses) and await fetched(_has_records, slot)
         part = "log" if is_log else "values"
     query = slot.queries.prepared(part, steps, template)
     execution = Execution(slot, query, stages, filters, operands, is_decided)
+    if (joins or readable.alternatives.personal) and part != "log" and not CURRENT.get().is_fetched:
+        if joins:
+            execution.join_race = JoinRace(slot, steps, joins, own, readable)
+        if of_caller := readable.alternatives.of_caller(own, readable.clauses):
+            execution.caller_race = CallerRace(slot, part, steps, of_caller)
     if query.table.remote and part == "values":
         required = [stage.substrings for stage in filters if stage.substrings]
         if required:
@@ -92,11 +104,13 @@ async def execution_of(
 class Execution:
     """One run of a query. If its policies are `decided` by its clauses, no exact range hides a row.
 
-    The store may skip the rows that lack `substrings`.
+    The store may skip the rows that lack `substrings`. A race may find narrower ranges.
     """
 
     pause: Pause | None = None
     substrings: Substrings = ()
+    join_race: JoinRace | None = None
+    caller_race: CallerRace | None = None
 
     def __init__(
         self,
@@ -111,7 +125,6 @@ class Execution:
         self._head, self._tail = stages[: query.plan.head], stages[query.plan.head :]
         self._leading_filters = filters
         self._start(query, operands)
-        self._race = self._join_race(stages)
         self._policy = slot.policy if slot.policy and slot.policy.needs_rows() else None
         """If set, it tests each row that is read."""
         self._may_use_entries = self._policy is None or decided
@@ -125,14 +138,6 @@ class Execution:
         self._unfinished: Stream | None = None
         """Filtered rows that must be read to their end, because any of them may raise an error."""
 
-    def _join_race(self, stages: Sequence[Stage]) -> JoinRace | None:
-        joins: list[Join] = []
-        for stage in self._leading_filters:
-            joins += stage.joins
-        if not joins or self._query.part == "log" or CURRENT.get().is_fetched:
-            return None
-        return JoinRace(self._slot, tuple([stage.step for stage in stages]), joins)
-
     async def result(self, fold: Fold) -> Value:
         """Return the fold of the query's items."""
         query = self._query
@@ -143,9 +148,10 @@ class Execution:
             with suppress(IndexUnusable):
                 packing, totals = await fetched(query.totals, self._operands, stored.ranking)
                 return await stored.result(packing, totals, self._group_keys)
-        if self._race and query.template and self._plan.goal == "count" and self._may_use_entries:
+        race = self.join_race
+        if race and query.template and self._plan.goal == "count" and self._may_use_entries:
             with suppress(IndexUnusable):
-                if (count := await self._race.count(query, self._operands)) is not None:
+                if (count := await race.count(query, self._operands)) is not None:
                     return count
         while True:
             try:
@@ -174,9 +180,12 @@ class Execution:
         return Paged(read)
 
     def _next_route(self) -> None:
-        if self._race and self._race.winner:
-            self._start(*self._race.winner)
-            self._race = None
+        if self.caller_race and self.caller_race.winner:
+            self._start(*self.caller_race.winner)
+            self.join_race = self.caller_race = None
+        elif self.join_race and self.join_race.winner:
+            self._start(*self.join_race.winner)
+            self.join_race = None
         else:
             self._routes = self._routes[1:]
             self._is_fallback, self._unfinished = True, None
@@ -235,10 +244,6 @@ class Execution:
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
         filters = [] if ranges.exact else self._filters()
-        # Rows that had to be sorted by key are all read, and a paused query changes its snapshot.
-        if self._race and filters and not route.needs_key_sort and self.pause is None:
-            current = plan.routes[-len(self._routes)]
-            stream = self._race.beside(stream, self._query, current, self._operands)
         for stage in filters:
             stream = Filtered(stream, stage.test, stage is filters[-1] and not route.exact)
             if (ranges.may_fail or (self._is_fallback and not route.has_index)) and not stage.stops:
@@ -270,26 +275,52 @@ class Execution:
         if ranges.parts == [ALL] and values and not self._table.remote and policy is None:
             is_plain = not (route.needs_key_sort or query.has_limit or self._plan.backwards)
             if is_plain and self.pause is None:
-                return self._local_scan()
+                return self._beside_joins(self._local_scan(), ranges)
         has_values = values or bool(policy and policy.needs_values())
         cursor = route.cursor(ranges, has_values)
-        cursor = policy.cursor(cursor, self._table, has_values) if policy else cursor
+        next_rows: ReadRows
+        if route.races or self.join_race or self.caller_race:
+            next_rows = self._raced_rows(route, ranges, cursor, has_values).read
+        else:
+            cursor = policy.cursor(cursor, self._table, has_values) if policy else cursor
+            next_rows = partial(query.page, cursor)
         if route.needs_key_sort:
-            return Stream(await self._in_key_order(cursor, values, ranges.exact))
+            return Stream(await self._in_key_order(next_rows, values, ranges.exact))
+
+        async def read(most: int) -> Items:
+            if self.pause is not None:
+                await self.pause()
+            return self._items(await next_rows(most), values)
+
+        return Paged(read)
+
+    def _raced_rows(
+        self, route: PreparedRoute, ranges: Ranges, cursor: Cursor, has_values: bool
+    ) -> Stream:
+        """Return a cursor's visible rows. Its rivals keep step with the hidden ones too."""
         rival = self._rival() if route.races else None
 
         async def read(most: int) -> Items:
             nonlocal rival
-            if self.pause is not None:
-                await self.pause()
             if rival is not None:
                 await fetched(rival.read, max(most, limits.QUERY_PROBE_KEYS))
                 if rival.done:
                     raise IndexUnusable
                 rival = None if self.pause else rival  # its rows would be sorted in memory
-            return self._items(await self._query.page(cursor, most), values)
+            return await self._query.page(cursor, most)
 
-        return Paged(read)
+        rows = self._beside_joins(Paged(read), ranges)
+        if self._policy is None:
+            return rows
+        select = partial(self._policy.selected, self._table, has_values)
+        race = None if self.pause else self.caller_race
+        return Visible(rows, select, race.after_hidden if race else None)
+
+    def _beside_joins(self, rows: Stream, ranges: Ranges) -> Stream:
+        # A paused query changes its snapshot.
+        if self.join_race is None or ranges.exact or self.pause is not None:
+            return rows
+        return self.join_race.beside(rows, self._query, self._plan.routes[-len(self._routes)])
 
     def _local_scan(self) -> Stream:
         """Return all values of a table on this node, which needs no cursor."""
@@ -300,16 +331,17 @@ class Execution:
 
         return Paged(read)
 
-    async def _in_key_order(self, cursor: Cursor, values: bool, exact: bool) -> Items:
-        """Sort the rows of a cursor by key. Of many, only those that can matter are retained."""
+    async def _in_key_order(self, next_rows: ReadRows, values: bool, exact: bool) -> Items:
+        """Sort some rows by key. Of many, only those that can matter are retained."""
         found: dict[Value, Value] = {}
-        room = limits.ROWS_PER_PAGE
-        while not cursor.done:
+        room, has_more = limits.ROWS_PER_PAGE, True
+        while has_more:
             if len(found) >= room:
                 with suppress(*FAILURES):  # the query itself raises it, if it reaches that row
                     found = {key: found[key] for key in await self._relevant(found, exact)}
                 room = max(room, 2 * len(found))
-            page = await self._query.page(cursor, limits.ROWS_PER_PAGE)
+            page = await next_rows(limits.ROWS_PER_PAGE)
+            has_more = len(page) >= limits.ROWS_PER_PAGE
             keys = [self._query.key_rank(key) for key, _ in page]
             found.update(zip(keys, self._items(page, values), strict=True))
         return [found[key] for key in sorted(found, reverse=self._plan.backwards)]

@@ -16,6 +16,7 @@ from ..model.query_joins import (
     is_narrower,
     partner_clauses,
     rejects_missing,
+    shared_criteria,
 )
 from ..model.query_plan import Route
 from ..model.row_fields import cell
@@ -29,6 +30,7 @@ from ..txn.transaction import CURRENT, fetched
 from ..values.string_format import text
 from ..values.value_types import Value
 from .conditions import UNUSABLE, normal_form, resolved
+from .policies import Readable
 from .streams import Items, Paged, Stream
 
 _INT = re.compile("-?[0-9]+")
@@ -41,6 +43,7 @@ class Join(NamedTuple):
 
     Of a tuple key, it is the component at `position`. If it `is_exact`, the join is all that the
     filter's own condition leaves to its lambda. If it `intersects`, it needs several such rows.
+    The filter may also pass the rows that satisfy `otherwise`.
     """
 
     column: str
@@ -49,6 +52,7 @@ class Join(NamedTuple):
     condition: q.Condition[Value]
     is_exact: bool = False
     intersects: bool = False
+    otherwise: q.Condition[Value] = False
 
 
 async def join_values(slot: Slot, column: str, others: Iterable[Value], field: str) -> Value:
@@ -68,7 +72,7 @@ async def join_values(slot: Slot, column: str, others: Iterable[Value], field: s
     return list(texts)
 
 
-class _Partners:
+class Partners:
     """The keys of a join that have been read, as `values` of its column.
 
     Unless they `are_exact`, some may not match, or be hidden.
@@ -95,35 +99,62 @@ class _Partners:
         return [key[self._position] for key in keys]
 
 
+def partners_of(slot: Slot, clauses: q.Clauses, position: int | None = None) -> Partners:
+    """Return the keys that some clauses select, yet to be read. Raises IndexUnusable."""
+    template, operands = q.template_of(clauses)
+    query = slot.queries.prepared("keys", PARTNER_STEPS, template)
+    slot.view()
+    route = query.routes[0]
+    ranges = route.ranges(operands)
+    are_exact = ranges.exact and not (slot.policy and slot.policy.needs_rows())
+    return Partners(position, query, route.cursor(ranges, values=False), are_exact)
+
+
+class _Rival(NamedTuple):
+    """The query for the rows of some `partners`. Its operand `values` is filled once they end."""
+
+    partners: Partners
+    query: PreparedQuery
+    operands: Operands
+    values: list[Value]
+
+
 class JoinRace:
     """Reads the partners of a query's joins in step with its rows, to find out if they are few.
 
-    The `winner` is then the same query for just their rows, with its operands.
+    The `winner` is then the same query for just their rows, with its operands. `own` are the
+    query's clauses without those of its policies.
     """
 
-    def __init__(self, slot: Slot, steps: tuple[q.Step, ...], joins: Sequence[Join]) -> None:
+    def __init__(
+        self,
+        slot: Slot,
+        steps: tuple[q.Step, ...],
+        joins: Sequence[Join],
+        own: q.Clauses,
+        readable: Readable,
+    ) -> None:
         self._slot, self._steps, self._joins = slot, steps, joins
+        self._own, self._readable = own, readable
         self.winner: tuple[PreparedQuery, Operands] | None = None
 
-    def beside(
-        self, rows: Stream, query: PreparedQuery, route: Route, operands: Operands
-    ) -> Stream:
-        """Return the rows of a route. A read raises IndexUnusable once there is a winner."""
-        rivals: list[tuple[_Partners, PreparedQuery]] | None = None
-        seen, clauses = 0, len(query.template)
+    def beside(self, rows: Stream, query: PreparedQuery, route: Route) -> Stream:
+        """Return the stored rows of a route. A read raises IndexUnusable once there is a winner."""
+        rivals: list[_Rival] | None = None
+        seen, clauses = 0, len(self._own)
 
         async def race(upcoming: int) -> None:
             nonlocal rivals
             if rivals is None:
-                rivals = await self._rivals(query, route, len(operands))
+                rivals = await self._rivals(query, route)
             for rival in [*rivals]:
-                partners, narrowed = rival
                 try:
-                    if await partners.are_at_most(upcoming // (JOIN_ROWS_PER_KEY * clauses)):
-                        self.winner = narrowed, [*operands, list(partners.values)]
+                    if await rival.partners.are_at_most(upcoming // (JOIN_ROWS_PER_KEY * clauses)):
+                        rival.values.extend(rival.partners.values)
+                        self.winner = rival.query, rival.operands
                         break
                 except IndexUnusable:
-                    rivals.remove(rival)
+                    rivals = [other for other in rivals if other is not rival]
             if self.winner:
                 raise IndexUnusable
 
@@ -173,32 +204,33 @@ class JoinRace:
             return query.count(ranges)
         return CURRENT.get().count(query.table) if ranges.parts == [ALL] else 0
 
-    async def _rivals(
-        self, query: PreparedQuery, route: Route, position: int
-    ) -> list[tuple[_Partners, PreparedQuery]]:
-        """Return each join that narrows a route, with the query whose last operand is its keys."""
+    async def _rivals(self, query: PreparedQuery, route: Route) -> list[_Rival]:
+        """Return a rival for each join that narrows a route."""
+        own = {comparison.criterion for clause in self._own for comparison in clause}
+        required = shared_criteria(query.plan, route) & own
         rivals = []
         for join in self._joins:
-            template = tuple(
-                (*clause, q.Comparison(join.column, q.IN, position)) for clause in query.template
-            )
+            values: list[Value] = []
+            among = [(q.Comparison(join.column, q.IN, values),), *await _clauses(join.otherwise)]
+            clauses = q.both(self._own, among)
+            template, operands = q.template_of(q.within(clauses, self._readable.beside(clauses)))
             narrowed = self._slot.queries.prepared(query.part, self._steps, template)
+            columns = {comparison.column for clause in among for comparison in clause}
             with suppress(IndexUnusable):
-                if is_narrower(narrowed.plan, route) and (partners := await self._partners(join)):
-                    rivals.append((partners, narrowed))
+                if is_narrower(narrowed.plan, columns, required) and (
+                    partners := await self._partners(join)
+                ):
+                    rivals.append(_Rival(partners, narrowed, operands, values))
         return rivals
 
-    async def _partners(self, join: Join) -> _Partners | None:
+    async def _partners(self, join: Join) -> Partners | None:
         slot = join.slot if isinstance(join.slot, Slot) else join.slot.local
-        operands: list[Value] = [None]
-        template = normal_form(await resolved(join.condition, operands))
-        clauses = partner_clauses([q.bound(x, operands) for x in template], rejects_missing)
-        if clauses is None:
-            return None
-        template, operands = q.template_of(clauses)
-        query = slot.queries.prepared("keys", PARTNER_STEPS, template)
-        slot.view()
-        route = query.routes[0]
-        ranges = route.ranges(operands)
-        are_exact = ranges.exact and not (slot.policy and slot.policy.needs_rows())
-        return _Partners(join.position, query, route.cursor(ranges, values=False), are_exact)
+        clauses = partner_clauses(await _clauses(join.condition), rejects_missing)
+        return None if clauses is None else partners_of(slot, clauses, join.position)
+
+
+async def _clauses(condition: q.Condition[Value]) -> q.Clauses:
+    """Return the clauses of a condition, with the values of its operands."""
+    operands: list[Value] = [None]
+    template = normal_form(await resolved(condition, operands))
+    return [q.bound(clause, operands) for clause in template]

@@ -51,12 +51,26 @@ class Reading(NamedTuple):
     condition: Callable[[Value, Value, Value], PolicyCondition]
 
 
+class ParentTenant(NamedTuple):
+    """A foreign key in `column`, which keeps the `tenant` column equal to `fields` of a parent."""
+
+    column: str
+    tenant: str
+    parent: Value
+    fields: tuple[str, ...]
+
+
 class PolicyFilter(NamedTuple):
-    """A read policy: its `condition` for a caller, and better `readings`, best first."""
+    """A read policy: its `condition` for a caller, and better `readings`, best first.
+
+    A reading may get the tenant from one of the `parents`, if a query fixes that foreign key.
+    """
 
     condition: Callable[[Value], PolicyCondition]
     readings: Sequence[Reading] = ()
     is_public: bool = False
+    alternatives: q.Alternatives = q.Alternatives()
+    parents: Sequence[ParentTenant] = ()
 
 
 class Readable(NamedTuple):
@@ -64,6 +78,20 @@ class Readable(NamedTuple):
 
     clauses: q.Clauses
     is_exact: bool = False
+    alternatives: q.Alternatives = q.Alternatives()
+
+    def beside(self, own: q.Clauses) -> q.Clauses:
+        """Return those of the clauses' parts that select ranges together with a query's `own`."""
+        return self.alternatives.beside(own, self.clauses, _is_unit)
+
+
+def _is_unit(operand: Value) -> bool:
+    return operand is None
+
+
+def with_indexed_alternatives(filters: Sequence[PolicyFilter]) -> list[PolicyFilter]:
+    """Return the filters for a `[bounded]` handler, which has an index for each alternative."""
+    return [policy._replace(alternatives=q.Alternatives()) for policy in filters]
 
 
 def current_snapshot() -> Value:
@@ -82,7 +110,7 @@ def readable_rows(
     clauses = q.NEVER
     if caller.user is not None or all(policy.is_public for policy in filters):
         request = request_value("", fields_of(caller))
-        conditions = [_condition(policy, request, equalities) for policy in filters]
+        conditions = [_condition(slot, policy, request, equalities) for policy in filters]
         no_wait, transaction.no_wait = transaction.no_wait, True
         try:
             clauses = call_as(CHECKER, transaction.cause, evaluation.of_policies, conditions)
@@ -92,7 +120,10 @@ def readable_rows(
         # The policies test one row all the same, so that the log can say why they admit none.
         slot.translated(transaction.scan(slot.table, ALL._replace(limit=1)), slot.table)
     # The audience of an event depends on the rows that its handler has read.
-    return Readable(clauses, evaluation.is_exact and not slot.policy.tracks_rows())
+    is_exact = evaluation.is_exact and not slot.policy.tracks_rows()
+    if len(filters) == 1:
+        return Readable(clauses, is_exact, filters[0].alternatives)
+    return Readable(clauses, is_exact, q.merged_alternatives(x.alternatives for x in filters))
 
 
 def _may_be_logged(policy: RowGuard, evaluation: _Evaluation) -> bool:
@@ -101,14 +132,32 @@ def _may_be_logged(policy: RowGuard, evaluation: _Evaluation) -> bool:
 
 
 def _condition(
-    policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]
+    slot: Slot, policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]
 ) -> PolicyCondition:
     """Return the best condition of a policy for which the query fixes the columns."""
+    for key in policy.parents:
+        if equalities.get(key.tenant) is None and key.column in equalities:
+            tenant = _tenant_of_parent(slot, key, equalities[key.column])
+            equalities = {**equalities, key.tenant: tenant}
     for reading in policy.readings:
         values = {column: equalities.get(column) for column in reading.columns}
         if all(type(x) is _TYPES[column.rpartition(":")[2]] for column, x in values.items()):
             return reading.condition(request, *partial_row(values))
     return policy.condition(request)
+
+
+def _tenant_of_parent(slot: Slot, key: ParentTenant, reference: Value) -> Value:
+    """Return the tenant of all rows with a reference, or None if that is unknown."""
+    parent = key.parent if isinstance(key.parent, Slot) else key.parent.local
+    is_key = type(reference) is _TYPES[key.column.rpartition(":")[2]]
+    if parent.policy is None or not is_key or not slot.agrees_with(parent.table):
+        return None
+    stored_key = parent.policy.key_of(reference)
+    row = None if stored_key is None else parent.policy.stored(parent.table, stored_key)
+    value = row and row.value
+    for name in key.fields:
+        value = value.get(name) if type(value) is dict else None
+    return value
 
 
 class _Evaluation:

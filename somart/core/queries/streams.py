@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from inspect import iscoroutinefunction
 
 from ..base import limits
 from ..ops import truthy
 from ..txn.preempt import paced
 from ..txn.prefetch import batching
-from ..txn.transaction import CURRENT, drive
+from ..txn.transaction import CURRENT, drive, fetched
 from ..values.value_types import Value
 
 Items = list[Value]
@@ -80,6 +80,37 @@ class Mapped(Stream):
         page = await self._source.read(missing)
         self.buffer += await self._convert(page)
         self.ended = len(page) < missing
+
+
+class Visible(Stream):
+    """The rows that `select` retains of each page. Pages grow with the number of hidden rows.
+
+    Before each further page, `on_hidden` gets that number.
+    """
+
+    def __init__(
+        self,
+        source: Stream,
+        select: Callable[[Items], Sequence[Value]],
+        on_hidden: Callable[[int], Awaitable[None]] | None,
+    ) -> None:
+        super().__init__()
+        self._source, self._select, self._on_hidden = source, select, on_hidden
+        self._hidden = 0
+        self._has_started = False
+
+    async def fill(self, missing: int) -> None:
+        size = missing + min(2 * self._hidden, limits.ROWS_PER_PAGE)
+        if self._on_hidden is not None and self._has_started:
+            await self._on_hidden(self._hidden)
+        elif self._on_hidden is not None:  # a short page shows whether most rows are hidden
+            size = min(size, 2 * limits.QUERY_PROBE_KEYS)
+        self._has_started = True
+        page = await self._source.read(size)
+        visible = await fetched(self._select, page)
+        self.buffer += visible
+        self._hidden += len(page) - len(visible)
+        self.ended = len(page) < size
 
 
 class Window(Stream):

@@ -145,12 +145,18 @@ class Rules(LoopExtension):
         for decl in cell.soma_slots.values():
             sources = self.sources[decl.table]
             assert sources[0].slot is not None
+            sources[0].slot.agrees_with = partial(self._agree, sources[0].table)
             for fields, unique in zip(decl.unique, sources[0].slot.unique, strict=True):
                 title = f"unique({', '.join(fields)}) of '{decl.name}'"
                 checks = [UniqueCheck(sources, unique)]
                 self._unique.append(self._add(title, fields, checks, sources))
             if meaning := _constraints_in(self._app.spec, decl.declared.row):
                 self.types[self.add_type(decl.table, decl.declared.row, meaning)] = decl
+
+    def _agree(self, table: TableHandle, other: TableHandle) -> bool:
+        """Return whether the stored rows of two tables satisfy the enforced rules about both."""
+        suspects = (constraint for constraint, _ in self.at_commit if constraint.is_suspect)
+        return not any(table in x.tables and other in x.tables for x in suspects)
 
     def _postpone_workflow_types(self) -> None:
         """Validate the variables of workflows after the slots whose rows they may copy."""

@@ -23,11 +23,19 @@ from __future__ import annotations
 
 from ..context.access_checks import end_access_check
 from ..model.plan_file import PlanFile
+from ..model.query import Alternatives
 from ..queries.aggregates import aggregated, aggregated_async
 from ..queries.conditions import unrecorded
 from ..queries.joins import Join
 from ..queries.planned_reads import DirectQuery
-from ..queries.policies import Exact, PolicyFilter, Reading, current_snapshot
+from ..queries.policies import (
+    Exact,
+    ParentTenant,
+    PolicyFilter,
+    Reading,
+    current_snapshot,
+    with_indexed_alternatives,
+)
 from ..queries.sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
 from ..queries.stored_folds import StoredFold
 from ..queries.text_search import search_operand

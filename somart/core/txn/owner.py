@@ -117,6 +117,15 @@ class RowGuard(Protocol):
     def visible(self, rows: list[Item]) -> list[Item]:
         """Return those of some translated rows that the program may get."""
 
+    def selected(self, table: TableHandle, has_values: bool, rows: list[Item]) -> Sequence[Item]:
+        """Return the visible ones among some stored rows, translated."""
+
+    def stored(self, table: TableHandle, key: Key) -> TableEntry | None:
+        """Return a translated row, even if it is hidden."""
+
+    def key_of(self, value: Value) -> str | None:
+        """Return the stored form of a key, or None if no row can have it."""
+
     def cursor(self, cursor: Any, table: TableHandle, has_values: bool) -> Any:
         """Return a `Cursor` over the visible rows of another, which it also translates."""
 

@@ -67,6 +67,9 @@ contains(buyers[o.buyer]?.tags ?? [], c ?? "")
 buyers[o.helper ?? 0]?.country == c
 follows.has((c ?? "", o.buyer))
 buyers[o.buyer]?.country == c && named[o.name]?.points > 45
+buyers[o.buyer]?.country == c || o.shop == 1
+o.buyer == n || follows.has((c ?? "", o.buyer))
+(o.helper == 3 || buyers[o.buyer]?.country == c) && (named.has(o.name) || o.at == n)
 """.strip().splitlines()
 OTHERS = """
 buyers[o.buyer]?.country != c
@@ -74,7 +77,7 @@ buyers[o.buyer]?.country != c
 buyers[o.buyer]?.zip == ()
 !buyers.has(o.buyer)
 buyers[o.buyer] == () || buyers[o.buyer]?.country == c
-buyers[o.buyer]?.country == c || o.shop == 1
+buyers[o.buyer]?.country == c || o.shop > 1
 buyers[o.buyer]?.country == c && buyers[o.helper ?? 0]?.country == "DE"
 follows[("IS", o.buyer)] > 1 && follows[("DE", o.helper ?? 0)] != ()
 follows.has((o.name, o.buyer)) || follows.has(("IS", o.buyer))
@@ -236,7 +239,7 @@ async def without_seven(*args):
     ("module", "name", "fault"),
     [
         (query_joins, "rejects_missing", lambda _: True),
-        (query_joins._Partners, "_parts", lambda _, keys: [key[1] for key in keys[1:]]),
+        (query_joins.Partners, "_parts", lambda _, keys: [key[1] for key in keys[1:]]),
         (queries, "join_values", without_seven),
     ],
 )

@@ -122,11 +122,12 @@ def test_queries_give_the_visible_rows_within_their_bounds(backend, policy):
                 result = await app.run(app.A, True, getattr(app.A, f"h{at}"), [])
             assert result == expected(visible), (query, caller)
             cost = verdicts[f"h{at}"]
-            is_planned = policy in PLANNED or "d.size == 1" in query
+            keeps_plan = policy.startswith("d.open ||") and " == " in query  # it has its own key
+            is_planned = (policy in PLANNED or "d.size == 1" in query) and not keeps_plan
             assert bool(cost.growth) == (query not in PAGES or not is_planned), (query, cost)
             if not cost.growth:
                 assert call.rows_read <= cost.rows.constant, (query, caller)
-            elif policy in PLANNED:
+            elif policy in PLANNED and not keeps_plan:
                 assert call.rows_read <= 2 * len(visible) + 5, (query, caller)
 
     async def main():

@@ -108,6 +108,8 @@ class Slot(ReleasedMethods):
         self.key_view: Callable[[], Transaction] = CURRENT.get
         """The same for reads of keys and counts, which need no translation."""
         self.policy: RowGuard | None = None
+        self.agrees_with: Callable[[TableHandle], bool] = lambda _table: False
+        """Whether its stored rows are known to satisfy the enforced rules that read a table too."""
         self.is_read_by_policy: Callable[[], bool] = lambda: False
         """For a policy, an absent caller must not find the row of a user named "null"."""
         self.references: dict[str, ReferenceGuard] = {}

@@ -309,13 +309,14 @@ class StatementBuilder:
         hides_rows = bool(self._call.values[hides])
         readable = self._cases(policies, scope) if hides_rows else [(True, q.ALWAYS)]
         keys: list[Keys] = []
-        for (first, clauses), (second, allowed) in product(self._cases(own, scope), readable):
+        for (first, clauses), (second, of_policies) in product(self._cases(own, scope), readable):
             holds = _joined([test, first, second])
             where = holds if isinstance(holds, str) else ""
             fetch = QueryFetch(bound, scope, self.parameters, where, self._most_rows(scope))
             if read.part == "list":
                 for other in (bound.slot.table, bound.slot.log):
                     fetch.first_key(self._tables[other.name])
+            allowed = read.alternatives.beside(clauses, of_policies, self._is_unit)
             selected = q.countable(q.within(clauses, allowed), steps)
             needs_rows = not q.covers(clauses, allowed)
             demand = Demand(items, hides_rows, needs_rows, read.is_narrowed, read.ranked_by)
@@ -324,6 +325,9 @@ class StatementBuilder:
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)
         is_single = is_exact and count[:2] == (r.CONSTANT, 1)
         return Array(array, bound.declared.key, is_exact, is_single, is_exact and keys[0].is_listed)
+
+    def _is_unit(self, operand: Operand) -> bool:
+        return isinstance(operand, Given) and self._terms[operand.position] == r.Term(r.CONSTANT)
 
     def _cases(self, at: int, scope: Scope) -> list[Case]:
         """Return the clauses that a condition may have, each with the test for that."""
