@@ -679,6 +679,7 @@ class Handler(Node):
     was: Was | None = None
     type_params: tuple[str, ...] = ()
     response: TypeRef | None = None  # `-> Response<T>`, for which loading makes `returns` the `T`
+    inherited_login: str | None = None  # the rule of its cell that makes a webhook need a user
 
     @property
     def least(self) -> int:

@@ -393,6 +393,13 @@ class BodyContext:
         message = f"'{shown}' has no field '{name}'"
         if name == f"-{near}":
             self.report(FIELD, node, message, f'write `"{near}", "desc"` for the descending order')
+        elif "." in name and name.partition(".")[0] in (self.declarations.fields(first) or ()):
+            leaf = name.rpartition(".")[2]
+            fix = (
+                f"a name is no path: pass the lambda `r => r.{name}` instead, or first copy the"
+                f" value to a field with `map(r => {{ ...r, {leaf}: r.{name} }})`"
+            )
+            self.report(FIELD, node, message, fix)
         elif near is None:
             fields = ", ".join(self.declarations.fields(first) or ())
             self.report(FIELD, node, message, f"use one of its fields: {fields}")

@@ -305,8 +305,19 @@ class Declarations:
         if value.name != wanted.name and pair not in self._compared:
             self._compared[pair] = None  # assumed while comparing, as records may be recursive
             if next(self.field_misfits(value, wanted.name, wider), None) is not None:
-                self._compared[pair] = _different(value.present, wanted.present)
+                misfit = _different(value.present, wanted.present)
+                fix = self._narrowing(value, wanted.name) or misfit.fix
+                self._compared[pair] = misfit._replace(fix=fix)
         return self._compared.get(pair)
+
+    def _narrowing(self, value: Type, record: str) -> str:
+        """Return the fix for a value that has all fields of a record and further ones, or ""."""
+        given, fields = self.fields(value) or {}, self._fields[record]
+        further = [name for name in given if name not in fields and name != RECORD_MARK]
+        if not further or fields.keys() - given.keys() - self.defaulted(record):
+            return ""
+        names = ", ".join(f'"{name}"' for name in further)
+        return f"only a route's result drops further fields: write `without(…, {names})`"
 
     def field_misfits(self, value: Type, record: str, wider: bool = False) -> Iterator[Misfit]:
         """Yield the mismatched, unknown and missing fields of a value that must be a `record`."""
@@ -322,6 +333,8 @@ class Declarations:
                 near = nearest(name, fields)
                 suggestion = f" (did you mean '{near}'?)" if near else ""
                 fix = f"use a field of {record}: {', '.join(fields)}"
+                if not near and len(given) > len(fields):
+                    fix = self._narrowing(value, record) or fix
                 misspelled.add(near)
                 yield Misfit(f"'{record}' has no field '{name}'{suggestion}", fix, field.origin)
         excused = misspelled | self.defaulted(record)

@@ -52,8 +52,8 @@ def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
             f' policy "{policy.node.name}" hides from the caller'
         )
         fix = (
-            f"read them in a helper with `[{BYPASS}]`, or add `{PER_USER}` to the handler if only"
-            " the caller's rows are meant"
+            f"reject such callers first with `require`, read the rows in a helper with"
+            f" `[{BYPASS}]`, or add `{PER_USER}` to the handler if only the caller's rows are meant"
         )
         yield warning("W134", message, loop, fix)
 

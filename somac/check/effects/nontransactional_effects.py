@@ -15,6 +15,8 @@ from ...resolve.code.jobs import internal_handlers, is_outside, job_calls
 from ...resolve.code.python_modules import ATTEMPT_PARAMETER, takes_attempt
 from ..context import CheckContext, advice
 
+_NEEDS_TRANSACTION = Effect.CHANGES & ~Effect.IRREVOCABLE
+
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on transactions that send and write, and on jobs that send no idempotency key."""
@@ -77,7 +79,8 @@ def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
             for one, call in effects.reached(body, Effect.IRREVOCABLE):
                 if one.name not in reported:
                     reported.add(one.name)
-                    yield _before_commit("A311", body, one, call, risk)
+                    only_reads = not effects.summary(body) & _NEEDS_TRANSACTION
+                    yield _before_commit("A311", body, one, call, risk, only_reads)
 
 
 def _is_strong(cell: n.Cell | None) -> bool:
@@ -95,7 +98,12 @@ def _uses_strong_memory(body: Body, context: CheckContext) -> bool:
 
 
 def _before_commit(
-    code: str, body: Body, one: Operation, call: CallEdge | None, risk: str
+    code: str,
+    body: Body,
+    one: Operation,
+    call: CallEdge | None,
+    risk: str,
+    only_reads: bool = False,
 ) -> Diagnostic:
     """Return advice on the operation `one`, which `body` reaches directly or by `call`."""
     subject = f"handler '{body.name}'" if body.kind == "handler" else f"`{body.kind}`"
@@ -106,6 +114,8 @@ def _before_commit(
         via = f" ({file}line {span.line}, via `{names.get(call.kind, call.kind)}`)"
     message = f"{subject} of cell '{body.cell.name}' reaches '{one.name}'{via} before its commit"
     fix = "move the call to an `[outside]` handler, and enqueue that with `later f(…)`"
+    if only_reads and body.handler is not None and body.handler.routes:
+        fix = "this route writes nothing, so add `outside` to it: it then runs once per request"
     if one.effects & Effect.PYTHON:
         fix = f"mark the function `pure` if it has no side effects; otherwise {fix}"
     return advice(code, f"{message}: {risk}", (call or one).node, fix)

@@ -27,14 +27,16 @@ from ...resolve.annotations.access_control import (
     KINDS,
     NAMED,
     PUBLIC,
+    ROLE,
     SIGNED,
+    USER,
     access_of,
     mistaken_guards,
     names_of,
 )
 from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
 from ...resolve.annotations.slot_properties import PropertyTable
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, advice, error, warning
 from ..contracts.identity_handlers import identity_errors
 from ..storage.slot_properties import misspelt_property, wrong_value
 from .duplicate_declarations import signatures
@@ -68,7 +70,9 @@ def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
                     if note in guards and found.code == "A107"
                     else found
                 )
-        yield from _contradictions(handler)
+        yield from _contradictions(cell, handler)
+        if handler.inherited_login:
+            yield _inherited_login(cell, handler)
         yield from _unknown_senders(handler, context)
     of_tools = annotations_of(Target.TOOL)
     for tool in signatures(cell, "tool"):
@@ -84,9 +88,25 @@ def _mistaken_guard(word: str, handler: n.Handler) -> Diagnostic:
     return advice("A107", message, handler, fix)
 
 
-def _contradictions(handler: n.Handler) -> Iterator[Diagnostic]:
+def _inherited_login(cell: n.Cell, handler: n.Handler) -> Diagnostic:
+    rule = handler.inherited_login
+    message = (
+        f"webhook '{handler.name}' also needs a login, because cell '{cell.name}' has `{rule}`:"
+        " a request that is only signed gets 401"
+    )
+    fix = f"add `public`, so that the signature is enough, or `{rule}` if it needs both"
+    return warning("W137", message, handler, fix)
+
+
+def _is_exempt_webhook(cell: n.Cell, handler: n.Handler) -> bool:
+    """Return whether `public` only exempts a restricted handler from the login of its cell."""
+    has_login = any(note.word in (USER, ROLE) for note in cell.annotations)
+    return has_login and not (USER in handler.annotations or names_of(handler, ROLE))
+
+
+def _contradictions(cell: n.Cell, handler: n.Handler) -> Iterator[Diagnostic]:
     access, is_public = access_of(handler), PUBLIC in handler.annotations
-    if access and is_public:
+    if access and is_public and not _is_exempt_webhook(cell, handler):
         problem, fix = "is both `public` and restricted", "remove `public`, or the access rules"
     elif (access or is_public) and handler.name.startswith("_"):
         problem = "is private, so its access annotation has no effect"

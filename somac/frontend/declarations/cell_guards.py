@@ -92,8 +92,10 @@ def _with_rules(handler: n.Handler, rules: tuple[n.Annotation, ...]) -> n.Handle
     if "public" in own:
         return handler
     added = [rule for rule in rules if not (own and rule.word == "public")]
+    logins = [rule for rule in added if rule.word in ("user", "role")] if own == {"signed"} else []
     return replace(
         handler,
+        inherited_login=_text(logins[0]) if logins else None,
         annotations=tuple(dict.fromkeys((*handler.annotations, *map(_text, added)))),
         named=(*handler.named, *(replace(rule) for rule in added if rule.names)),
     )

@@ -1170,7 +1170,10 @@ class AstBuilder:
     def visit_if_expr(self, tree: ParseTree) -> n.If:
         condition, then, *rest = tree.kids
         self._check_chain(tree, rest)
-        otherwise: n.Block | n.If = self._branch(rest.pop())
+        if not rest or rest[-1].name != "else":
+            hint = "add `else { () }` if it has no value otherwise"
+            raise self.reject("E010", "an `if` inside an expression needs an `else`", tree, hint)
+        otherwise: n.Block | n.If = self._branch(rest.pop().kids[0])
         for branch in reversed(rest):
             test, block = branch.kids
             span = self.span_between(self._after_else(branch), tree.end)

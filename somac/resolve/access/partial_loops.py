@@ -7,7 +7,7 @@ If only admins read `hooks`, a member's call delivers nothing. See design/tenant
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -130,9 +130,16 @@ class _Call(ShapeReader):
 
     def _passed_policies(self, loop: n.Node) -> Iterator[Alternatives]:
         """Yield the policies without which the call does nothing at all."""
-        steps = [step for step in self._steps if not step.is_in(loop)]
-        if not any(step.acts and step.operation.slot for step in steps):
-            steps += (step for step in self._steps if step.acts)
+        others = [step for step in self._steps if not step.is_in(loop)]
+        yield from self._policies_of(others)
+        if not any(step.acts and step.operation.slot for step in others):
+            # A loop without rows never meets a role's policy, so the call succeeds for anybody.
+            for policy in self._policies_of(step for step in self._steps if step.acts):
+                yield frozenset(
+                    frozenset(atom for atom in atoms if not _is_privilege(atom)) for atoms in policy
+                )
+
+    def _policies_of(self, steps: Iterable[_Step]) -> Iterator[Alternatives]:
         for step in steps:
             name = step.operation.name
             if name in (*LISTINGS, "len") or any(map(is_exempt, step.running)):

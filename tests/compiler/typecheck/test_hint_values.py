@@ -157,6 +157,7 @@ PRINTED = {
 }
 DECLARATIONS = ("//", "use ", "cell ", "test ", "on ", "memory ", "state ", "every ", "const ")
 NO_FIXED_VALUE = {"delay", "retry", "await", "http", "response", "time", "uuid"}
+NO_FIXED_VALUE |= {"detached-audience"}
 
 
 def value_of(body: str) -> object:
