@@ -126,6 +126,9 @@ cell A {
 """.replace("HANDLERS", "\n".join(f"on h{at}(n: Int) {{ {x} }}" for at, x in enumerate(READS)))
 
 
+ANN = Identity("ann")
+
+
 def rows(rng, ids, team):
     sizes = range(team == "red", 5)  # only a hidden row can cause a division by zero
     return [
@@ -152,8 +155,8 @@ async def responses(app, caller, n):
     return found
 
 
-async def check_seed(app, seed):
-    rng, ann = Random(seed), Identity("ann")
+async def check_seed(app, seed, ann):
+    rng = Random(seed)
     ids = rng.sample(range(12), 12)
     own, n = rows(rng, ids[:5], "red"), ids[-(seed % 2)]
     await app.invoke("A", "fill", [own], caller=SYSTEM)
@@ -169,16 +172,37 @@ async def check_seed(app, seed):
     assert await app.invoke("A", "h1", [ids[-1]], caller=Identity("bob"))
 
 
-async def check_seeds(backend, source, seeds):
+async def check_seeds(backend, source, seeds, caller=ANN):
     async with backend.deploy(source, "2028") as version:
         for seed in range(seeds):
-            await check_seed(version.app, seed)
+            await check_seed(version.app, seed, caller)
 
 
 @pytest.mark.parametrize("seeds", [2, soak_count(25)])
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_hidden_rows_change_no_response(backend, seeds):
     trio.run(check_seeds, backend, PROGRAM, seeds)
+
+
+GUEST = Identity("guest", (), {"team": "red"})
+WITH_GUESTS = re.sub(
+    r"members\.has\(\((.*), caller\.user\)\)",
+    r"members.has((\1, caller.user)) || (\1) == caller.claims.team",
+    PROGRAM.replace("k[1] == caller.user)", "k[1] == caller.user) || d.team == caller.claims.team"),
+).replace(
+    '(if caller.user == "ann" { "red" } else { "blue" })',
+    "caller.claims.team || d.tag == caller.user",
+)
+"""The holder of a link sees the rows that its claim names, without being a member."""
+
+
+@pytest.mark.parametrize("seeds", [2, soak_count(25)])
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+def test_hidden_rows_change_no_response_to_a_guest(backend, seeds):
+    source = WITH_GUESTS
+    if backend.name == "postgres":  # so that handlers have statements
+        source = source.replace("SCALE(docs, stars)", "SCALE()")
+    trio.run(check_seeds, backend, source, seeds, GUEST)
 
 
 UNSHARDED = PROGRAM.replace("SCALE(docs, stars)", "SCALE()")
