@@ -365,6 +365,37 @@ def test_a_copy_to_other_readers_needs_a_review(code):
     assert kinds_between(*versions(code, "user")) == {"changed"}
 
 
+INBOX = ' ;; on inbox(req: Request) [GET "/inbox", user] { sse("inbox:{req.user}") }'
+
+
+@pytest.mark.parametrize("marks", ["user", "user, bypass_policies"])
+@pytest.mark.parametrize(
+    "code",
+    [
+        'publish("e", id) [to "inbox:{«req.user»«word»}", row docs[id]]',
+        'publish("e", id) [to ["a"«»«, "b"»], public]',
+        'publish("e", id) [«»«to "a", »caller]',
+        'emit e(id) [«to "a", »«»caller]',
+        '«if doc(id).open {»«» publish("e", id) [to "a", caller] «}»«»',
+        "emit e(id) [to docs.values« |> filter(d => d.open)»«» |> map(d => d.owner), caller]",
+        'publish("inbox:{«req.user»«word»}", id) [public]' + INBOX,
+        'sse("inbox:{«req.user»«word»}")',
+        'sse("a"«»«, "b"»)',
+        '0 ;; «»«on spy(name: String) [GET "/spy", user] { sse("inbox:{name}") }»',
+        "0 ;; on ws(message: String) [user«»«, events(audit)»] { message }",
+    ],
+)
+def test_a_channel_or_a_subscription_cannot_change_unseen(code, marks):
+    assert "changed" in kinds_between(*versions(code, marks))
+
+
+def test_channels_are_shown_and_may_move_into_a_variable():
+    old = docs('publish("e", id) [to "inbox:{word}", caller]', "user")
+    new = docs('let inbox = "inbox:{word}"\n publish("e", id) [to inbox, caller]', "user")
+    assert 'send an event to "inbox:{word}"' in route_text(old, "A.r").splitlines()
+    assert changes_between(old, new) == []
+
+
 def test_a_handler_that_authenticates_is_recorded():
     code = (
         "0 ;; on who(token: String) -> Caller? [authenticate] { { user: «doc(1).owner»«token» } }"

@@ -36,6 +36,7 @@ ACTIONS = {
     "send": 'transition(id, "sent")  emit sent(text) «[row docs[id]]»',
     "note": "notes.set(text, { doc: id, team })",
     "pin": "pins.set(text, id)",
+    "share": '_own(id)  publish("news", text) [to [team, user]«, row docs[id]»]',
     "erase": '_own(id)  docs.delete(id)  publish("news", text) «[row docs[id]]»',
     "purge": "_own(id)  _purge(id, text)",
     "tell": "_start()  later _tell({ ..._own(id), text })",
@@ -53,7 +54,7 @@ ACTIONS = {
             |> map(job => [job?.state, job?.result])
         return [get_status(id), docs.values, notes.keys, jobs]""",
 }
-ANNOUNCED = ("create", "send", "erase", "purge", "tell", "quote", "list", "export")
+ANNOUNCED = ("create", "send", "share", "erase", "purge", "tell", "quote", "list", "export")
 PARAMS = "run: String, user: String, team: String, id: String, text: String"
 PROGRAM = """
 cell type Doc { team: String, text: String }
@@ -162,11 +163,14 @@ class Client:
 
     def __init__(self, app, run, user):
         self._app, self._caller = app, identity(app, run, user)
-        self._follower = ProgressFollower(app, "A", run, "", self._admits)
+        self._follower = ProgressFollower(app, "A", run, "", self._screen)
 
     async def _admits(self, event):
         app, args = self._app, (self._caller, event.rows)
         return not event.rows or await app.run(app.A, True, app.policies.may_receive, args)
+
+    async def _screen(self, event):
+        return event if await self._admits(event) else None
 
     async def receive(self, events):
         frames = b""
@@ -245,5 +249,5 @@ def test_the_law_fails_without_each_fix(backend, fix, monkeypatch):
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_the_converse_fails_if_an_event_carries_all_rows_of_its_call(backend, monkeypatch):
     publish = Cell.publish
-    monkeypatch.setattr(Cell, "publish", lambda *args, to="": publish(*args))
+    monkeypatch.setattr(Cell, "publish", lambda *args, **_: publish(*args))
     assert ("bob", "missed", "create") in trio.run(violations, backend, True, 1)

@@ -95,7 +95,7 @@ def is_stream(value: Value) -> bool:
 
 
 def stream_reply(value: dict[str, Value]) -> Response:
-    """Return the head of an event stream, filtered to the given event names, if any."""
+    """Return the head of an event stream, filtered to the given channels, if any."""
     names = value.get("_streams")
     chosen = tuple(text(name) for name in names) if isinstance(names, list) else ()
     # nginx would buffer the events indefinitely without `X-Accel-Buffering`.

@@ -70,5 +70,5 @@ def redirect_without_fallback(*args: Value) -> dict[str, Value]:
 
 
 def sse(*args: Value) -> dict[str, Value]:
-    """Build a response that streams the events with these names."""
+    """Build a response that streams the events of these channels."""
     return {STREAM: True, "_streams": [text(v) for v in args]}

@@ -204,7 +204,7 @@ def signals(program, rng):
     program.add_slot("heard", "List<Draft>", cell="Listener")
     program.add_section("on announced(draft: Draft) { heard.append(draft) }", cell="Listener")
     program.add_section("on recall() { heard.list }", cell="Listener")
-    body = "emit announced(«draft»)\n«Listener.recall()»"
+    body = 'emit announced(«draft») [to "drafts"]\n«Listener.recall()»'
     program.add_route("POST announce", {"draft": "Draft"}, body, weight=2)
 
 
@@ -274,18 +274,20 @@ def timeouts(program, rng):
 
 @construct()
 def jobs(program, rng):
-    """A job that carries typed arguments and its caller through the outbox."""
+    """A job that carries typed arguments and its caller through the outbox, to an event."""
     value = program.draw_type()
     program.add_slot("queued", _map_of(program.key, "Bool"))
     program.add_slot("receipts", "List<Receipt>")
     program.declarations.append(
         f"cell type Receipt {{ value: {value}, text: String, item: Item? }}"
     )
+    channels = 'to «["inbox:ann", "inbox:{type_of(value)}"]»'
     program.add_section(f"""on deliver($params, value: {value}) {{
         receipts.append({{ value, text: "{{type_of(value)}} {{value}}", item: items[$key] }})
         queued.delete($key)
-        publish("delivered", value) {_options(_audience(program, rng))}
+        publish("delivered", value) {_options([channels, *_audience(program, rng)])}
         }}""")
+    program.add_route("GET deliveries", REQUEST, 'sse("inbox:{req.user}")', weight=0)
     program.pending.append("queued.len > 0")
     delay = _options(rng.choice([[], ["in 20ms"]]) + _audience(program, rng))
     body = f"queued.set($key, true)\nlater deliver($args, «value») {delay}\nreturn true"
