@@ -53,7 +53,7 @@ def _problems(
         if isinstance(node, n.Call) and node.name == "progress":
             yield "a progress stream has none", "remove `to`: the stream's name is its channel"
         elif audience is not channel_options(node)[0]:
-            yield "an event has one `to`", 'name several channels in a List: `to ["a", "b"]`'
+            yield "an event has one `to`, with one value", 'name several channels in a List: `to ["a", "b"]`'
         return
     if audience_of(node)[1:] and (is_job or audience.kind == PUBLIC):
         yield "it cannot be combined with another", "keep one"
@@ -107,7 +107,7 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
 def _missing(node: n.Node, message: str, proposal: str) -> Diagnostic:
     if not proposal:
         return warning("W257", message, node, "add `[row slot[key]]`, `[caller]` or `[public]`")
-    options = node.options if isinstance(node, n.Later) else ()
+    options = node.options if isinstance(node, n.Later) else channel_options(node)
     at = (options[-1] if options else node).span.end
     edit = Edit(at, at, f", {proposal}" if options else f" [{proposal}]")
     return replace(warning("W257", message, node, f"add `[{proposal}]`"), edits=(edit,))

@@ -865,6 +865,8 @@ class AstBuilder:
     def visit_channels(self, tree: ParseTree) -> n.Audience:
         return n.Audience(n.CHANNELS, self.build(tree.kids[0]), span=self.span(tree))
 
+    visit_extra_channel = visit_channels
+
     def visit_announcement(self, tree: ParseTree) -> n.Call:
         name, arguments, audiences = tree.kids
         args, audience = self.build(arguments), self.all(audiences.kids)

@@ -28,8 +28,10 @@ cell A {
         members: Map<(String, String), Bool> [persistent, public]
         docs: Map<Int, Doc> [persistent]
         diaries: Map<Int, String> [persistent]
+        log: List<Doc> [persistent]
     }
     policy "docs" for d in docs { members.has((d.team, caller.user)) }
+    policy "log" for d in log { members.has((d.team, caller.user)) }
     policy "diaries" for owner in diaries { owner == caller.user }
 
     on enrol(team: String, user: String) { members.set((team, user), true) }
@@ -46,6 +48,10 @@ cell A {
     on post_unnamed(id: Int, team: String, text: String, channels: List<String>) {
         store(id, team, text)
         publish("update", text) [to channels]
+    }
+    on append(team: String, text: String) {
+        log.append({ team, text })
+        publish("update", text) [to "news"]
     }
     on report(id: Int, text: String) { progress("run", text) [row docs[id]] }
     on confide(id: Int, owner: String) {
@@ -164,6 +170,21 @@ def test_a_replay_has_a_gap_for_rows_that_a_new_reader_never_saw(backend):
     for (_, user), events in trio.run(replays, backend).items():
         of_member = [GAP, ("update", "still there"), ("update", "diary")]
         assert events == ([] if user == "stranger" else of_member)
+
+
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+def test_a_new_row_of_a_list_is_not_recognized_and_is_replayed_as_a_gap(backend):
+    async def main():
+        async with running(backend, PROGRAM) as app, clients_of(app) as clients:
+            await call(app, "enrol", "red", "ann")
+            live = await clients.stream("/news", "ann")
+            last_id = live.last_id
+            await call(app, "append", "red", "first")
+            await call(app, "finish", [])
+            assert await live.events() == [("update", "first")]
+            return await (await clients.stream("/news", "ann", last_id)).events()
+
+    assert trio.run(main) == [GAP]
 
 
 @pytest.mark.soak

@@ -130,6 +130,7 @@ PERSONAL = 'sse("inbox:{req.user}")'
         (('publish("notice", id) [to id, caller]',), ["A370"]),
         (('publish("notice", id) [to [id], caller]',), ["A370"]),
         (('publish("notice", id) [to "notice", to "b", caller]',), ["E258"]),
+        (('publish("notice", id) [to "notice", "b", caller]',), ["E258"]),
         (('publish("notice", id) [to "{next_id()}", caller]',), ["E258"]),
         (('progress("p", id) [to "a", caller]',), ["E258"]),
     ],

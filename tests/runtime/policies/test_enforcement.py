@@ -197,9 +197,9 @@ def test_listeners_receive_only_rows_that_they_may_read(service, user):
                 await service.app.invoke("A", "announce", [kind], caller=SYSTEM)
             events = [await feed.receive() for _ in range(10)]
         expected = [user == "ann"] * 7 + [True, user == "ann", False]
-        forwarded = [Event.of("news", from_json(to_json(one.content)), True) for one in events]
-        for admits in (stream.admits, socket.receives):
-            assert [await admits(one) for one in forwarded] == expected
+        forwarded = [Event.of(*from_json(to_json(list(one.wire_form)))) for one in events]
+        for screen in (stream.screen, socket.receives):
+            assert [await screen(one) is one for one in forwarded] == expected
 
     trio.run(main)
 

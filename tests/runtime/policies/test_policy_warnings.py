@@ -17,7 +17,7 @@ def program(text, types=""):
         memory {{ docs: Map<Int, Doc> [persistent]  usage: Map<String, Int> [persistent] }}
         policy "own" for d in docs {{ d.owner == caller.user }}
         policy "usage" for (user, n) in usage {{ user == caller.user }}
-        on live() [GET "/live", user] {{ sse("e") }}
+        on live(name: String) [GET "/live", user] {{ sse(name) }}
         on erase(id: Int) [POST "/erase", user] {{ docs.delete(id) }}
         on _idle() {{ progress("p", 1) }}
         every 1h {{ later _idle() [public] }}
@@ -45,6 +45,7 @@ def cascade(policy):
         route('publish("e", name)« [public]»'),
         route('publish("e", docs[id]?.owner)« [row docs[id]]»'),
         route('publish("e", [docs[id], usage[name]])« [row docs[id], row usage[name]]»'),
+        route('publish("e", docs[id]) [to name«, row docs[id]»]'),
         route("docs.delete(id)\nemit e(id)« [row docs[id]]»"),
         route("""let doc = { owner: name }
             docs.set(next_id(), doc)

@@ -46,6 +46,7 @@ class _AccountsBase(Cell):
             fields=(),
             of_caller=("user",),
             clauses=(("user",), ("104e085952d6",)),
+            fixed=True,
         ),
         PolicySpec(
             "users change their own address",
@@ -58,6 +59,7 @@ class _AccountsBase(Cell):
             fields=(),
             of_caller=("user",),
             clauses=(("user",), ("104e085952d6",)),
+            fixed=True,
         ),
         PolicySpec(
             "nobody sees a link",
@@ -69,6 +71,7 @@ class _AccountsBase(Cell):
             condition="false",
             fields=(),
             clauses=(("user",), ("6447cf0f1189",)),
+            fixed=True,
         ),
     )
     soma_handler_facts = {
