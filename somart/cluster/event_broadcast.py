@@ -71,5 +71,5 @@ class ClusterEventFeed:
 def _is_content(value: object) -> bool:
     """Return whether decoded JSON has one of the forms of an event's content."""
     if isinstance(value, dict):
-        return [*value] in (["args", "rows"], ["args", "rows", FORMAT_2])
+        return value.keys() - {FORMAT_2} == {"args", "rows"}
     return isinstance(value, list)

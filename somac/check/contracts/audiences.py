@@ -53,7 +53,10 @@ def _problems(
         if isinstance(node, n.Call) and node.name == "progress":
             yield "a progress stream has none", "remove `to`: the stream's name is its channel"
         elif audience is not channel_options(node)[0]:
-            yield "an event has one `to`, with one value", 'name several channels in a List: `to ["a", "b"]`'
+            yield (
+                "an event has one `to`, with one value",
+                'name several channels in a List: `to ["a", "b"]`',
+            )
         return
     if audience_of(node)[1:] and (is_job or audience.kind == PUBLIC):
         yield "it cannot be combined with another", "keep one"

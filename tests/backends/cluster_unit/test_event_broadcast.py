@@ -43,6 +43,21 @@ def test_an_event_goes_to_every_linked_node_with_its_arguments() -> None:
     assert other.sent == []
 
 
+def test_an_event_keeps_its_channels_on_another_node() -> None:
+    one, other = Broadcaster("a~1"), Broadcaster("b~1")
+    channels = frozenset(["home:ann", "public"])
+
+    async def run() -> None:
+        with other.hub.subscribe(channels) as feed, other.hub.subscribe(["update"]) as by_name:
+            one.hub.deliver([Event("update", (1,), to=channels)])
+            other.feed.receive(one.sent[0][1])
+            other.hub.close()
+            assert [event async for event in feed] == [Event("update", (1,), number=1, to=channels)]
+            assert [event async for event in by_name] == []
+
+    trio.run(run)
+
+
 def test_event_numbers_continue_after_a_restart() -> None:
     before, after, other = (
         Broadcaster("a~1", boot=1),

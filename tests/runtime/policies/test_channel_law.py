@@ -12,9 +12,12 @@ import trio
 from somart.core.base import limits
 from somart.core.context.call_context import SYSTEM
 from somart.core.policies.event_audiences import EventAudiences
+from tests.backends.stores.embedded_cluster import embedded_nodes
+from tests.backends.stores.engine_hosts import on_postgres
 from tests.runtime.policies.job_dispatch import running
 from tests.runtime.policies.stream_clients import END, clients_of
 from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled
 from tests.support.soak_cases import soak_count
 from tests.support.waiting import until
 
@@ -138,6 +141,35 @@ def test_a_listener_receives_what_it_may_read_on_its_channels_once(backend, seed
     trio.run(main)
 
 
+def replicated(replicas):
+    scale = f"scale {{ replicas: {replicas}, consistency: strong }}"
+    return compiled(PROGRAM.replace("SCALE(docs)", scale), "2028")
+
+
+async def check_across(sender, receiver):
+    with trio.fail_after(240):
+        for user, team in TEAMS.items():
+            await call(sender, "enrol", team, user)
+        async with clients_of(receiver) as clients:
+            await check_delivery(sender, clients, 0)
+
+
+def test_the_same_holds_on_another_raft_node(tmp_path):
+    async def main():
+        async with embedded_nodes(replicated(3), tmp_path, 3) as nodes:
+            await check_across(nodes[0].app, nodes[2].app)
+
+    trio.run(main)
+
+
+def test_the_same_holds_on_another_postgres_node(database_url):
+    async def main():
+        async with on_postgres(database_url)(replicated(1)) as apps:
+            await check_across(*apps)
+
+    trio.run(main)
+
+
 CHANGES = {
     "deleted": [("erase",)],
     "edited": [("store", "red", "harmless")],
@@ -185,6 +217,22 @@ def test_a_new_row_of_a_list_is_not_recognized_and_is_replayed_as_a_gap(backend)
             return await (await clients.stream("/news", "ann", last_id)).events()
 
     assert trio.run(main) == [GAP]
+
+
+def test_a_node_that_had_no_listener_replays_by_the_same_rules(database_url):
+    async def main():
+        async with on_postgres(database_url)(replicated(1)) as (a, b), clients_of(a) as at_a:
+            last_id = (await at_a.stream("/news", "eve")).last_id
+            await call(a, "post", 1, "red", "secret", ["news"])
+            await call(a, "post", 2, "red", "still there", ["news"])
+            await call(a, "post", 3, "red", "elsewhere", ["other"])
+            await call(a, "erase", 1)
+            await call(a, "enrol", "red", "eve")
+            await call(a, "finish", [])
+            async with clients_of(b) as at_b:
+                return await (await at_b.stream("/news", "eve", last_id)).events()
+
+    assert trio.run(main) == [GAP, ("update", "still there")]
 
 
 @pytest.mark.soak

@@ -5,6 +5,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from somac.formatter import format_text
+from somac.lsp.annotation_context import annotations_at
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.txn.event_hub import NOBODY, Event, EventHub
@@ -139,9 +140,16 @@ def test_check_reports_shared_channels_and_wrong_ones(program, expected):
     assert sorted(codes(*program)) == expected
 
 
-def test_the_formatter_keeps_to_as_a_keyword():
-    line = 'publish("a", 1) [to ["b", "c"], public]'
-    source = f"cell A {{\n    on f() {{\n        {line}\n        emit a(1) [to (x)]\n    }}\n}}\n"
-    assert (
-        format_text(source.replace("to ", "to   ").replace(", public", " ,public")).text == source
-    )
+@pytest.mark.parametrize("options", ['to ["b", "c"], public', "caller, to (x)", 'to "b", "c"'])
+def test_the_formatter_keeps_to_as_a_keyword(options):
+    source = f'cell A {{\n    on f() {{ publish("a", 1) [{options}] }}\n}}\n'
+    assert format_text(source.replace("to ", "to   ").replace(", ", " ,")).text == source
+
+
+@pytest.mark.parametrize(
+    ("head", "has_channels"),
+    [('publish("a", 1)', True), ("emit a(1)", True), ('progress("a", 1)', False)],
+)
+def test_an_editor_offers_to_for_events(head, has_channels):
+    offered = annotations_at(f"cell A {{ on f() {{ {head} [")
+    assert ("to" in offered, "row" in offered) == (has_channels, True)
