@@ -9,7 +9,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...resolve.access.audiences import audience_of, channels_of, named_slot
 from ...resolve.access.channels import SentEvent, builtin_calls, may_be_equal, names_in, sent_events
 from ...resolve.access.policies import policies_of
-from ...resolve.access.protected_flow import protected_flow
+from ...resolve.access.protected_flow import EVENTS, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.web.event_offers import Parts, socket_events, socket_handler
 from ..context import CheckContext, warning
@@ -20,10 +20,11 @@ _ALL: Parts = ()
 
 def check_channels(context: CheckContext) -> Iterator[Diagnostic]:
     """Report how the channels of events and those of streams do not fit together."""
-    streams = dict(_shared_streams(context))
-    events = sent_events(context.program) if streams else []
+    if not context.effects.in_bodies(context.bodies, EVENTS):
+        return
+    streams, events = dict(_streams(context)), sent_events(context.program)
     for event in (event for event in events if channels_of(event.node) is None):
-        is_shared = _ALL in streams or any(name in streams for name in event.names)
+        is_shared = any(_is_shared(context, event, channel) for channel in streams)
         if is_shared and _has_limited_audience(context, event):
             message = "this event is checked for every listener of a stream that all users share"
             fix = (
@@ -33,21 +34,39 @@ def check_channels(context: CheckContext) -> Iterator[Diagnostic]:
             yield warning("W299", message, event.node, fix)
     channels = {channel for event in events for channel in event.channels}
     for name, node in streams.items():
-        is_event_name = any(name in event.names for event in events)
+        is_event_name = len(name) == 1 and any(name in event.names for event in events)
         if is_event_name and not any(may_be_equal(name, channel) for channel in channels):
             message = f"this stream receives no '{name[0]}' events, which go to other channels"
             yield warning("W298", message, node, "name the channel that their `to` has")
 
 
-def _shared_streams(context: CheckContext) -> Iterator[tuple[Parts, n.Node]]:
-    """Yield the channels that are the same for every listener, each with where it is named."""
+def _streams(context: CheckContext) -> Iterator[tuple[Parts, n.Node]]:
+    """Yield the channels that clients can listen on, each with where it is named."""
     program = context.program
     for body in (body for body in context.bodies if not body.is_test):
         for call in builtin_calls(program, body, "sse"):
             names = [name for arg in call.args for name in names_in(program, body, arg)]
-            yield from ((name, call) for name in names or [_ALL] if len(name) < 2)
+            yield from ((name, call) for name in names or [_ALL])
     if handler := socket_handler(program):
         yield from (((name,), handler) for name in socket_events(program))
+
+
+def _is_shared(context: CheckContext, event: SentEvent, channel: Parts) -> bool:
+    """Return whether all listeners of a stream get an event that has no `to`.
+
+    If both names are computed, they may differ for each user.
+    """
+    if channel == _ALL:
+        return True
+    names = [name for name in event.names if may_be_equal(name, channel)]
+    if len(channel) > 1:
+        is_signal = isinstance(event.node, n.Emit) and bool(
+            context.resolution.receivers(event.body.cell, event.node.name)
+        )
+        return not is_signal and any(len(name) == 1 for name in names)
+    # A name of which nothing is known counts only if no other event explains the stream.
+    has_sender = any(channel in other.channels for other in sent_events(context.program))
+    return any("".join(name) or not has_sender for name in names)
 
 
 def _has_limited_audience(context: CheckContext, event: SentEvent) -> bool:

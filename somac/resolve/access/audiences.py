@@ -16,20 +16,21 @@ def is_public_slot(slot: n.Slot) -> bool:
 
 def audience_of(node: n.Node) -> tuple[n.Audience, ...]:
     """Return the audiences after a `later`, an `emit` or a call, without its channels."""
-    return tuple(option for option in _options_of(node) if option.kind != n.CHANNELS)
+    return tuple(option for option in options_of(node) if option.kind != n.CHANNELS)
 
 
 def channel_options(node: n.Node) -> list[n.Audience]:
     """Return each `to …` after an `emit` or a call. A valid program has at most one."""
-    return [option for option in _options_of(node) if option.kind == n.CHANNELS]
+    return [option for option in options_of(node) if option.kind == n.CHANNELS]
 
 
 def channels_of(node: n.Node | None) -> n.Expr | None:
     """Return the value of the `to` of an event, or None if its name is its channel."""
-    return next((option.value for option in _options_of(node) if option.kind == n.CHANNELS), None)
+    return next((option.value for option in options_of(node) if option.kind == n.CHANNELS), None)
 
 
-def _options_of(node: n.Node | None) -> tuple[n.Audience, ...]:
+def options_of(node: n.Node | None) -> tuple[n.Audience, ...]:
+    """Return the audiences and the channels after a `later`, an `emit` or a call."""
     return node.audience if isinstance(node, n.Later | n.Emit | n.Call) else ()
 
 

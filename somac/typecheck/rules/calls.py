@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS, has_trait
 from ...frontend.declarations.migrations import result_label
-from ...resolve.access.audiences import audience_of, channel_options
+from ...resolve.access.audiences import options_of
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
@@ -213,13 +213,12 @@ def emit(context: BodyContext, node: n.Emit) -> Type:
 
 def _audience(context: BodyContext, node: n.Node) -> None:
     """Check the rows that a job or an event names, and the channels of an event."""
-    for channels in filter(None, (option.value for option in channel_options(node))):
-        is_list = context.infer(channels).kind == "List"
-        if not context.type(channels).dynamic:
-            context.expect(channels, t.list_of(t.STRING) if is_list else t.STRING, "option `to`")
-    for audience in audience_of(node):
+    for audience in options_of(node):
         if audience.value is not None:
-            context.infer(audience.value)
+            given = context.infer(audience.value)
+            if audience.kind == n.CHANNELS and not given.dynamic:
+                wanted = t.list_of(t.STRING) if given.kind == "List" else t.STRING
+                context.expect(audience.value, wanted, "option `to`")
             if slot := context.resolution.find_slot(context.body.cell, audience.slot):
                 row = context.declarations.type(slot[1].type).element
                 context.expect(audience.value, row.optional(), f"a row of '{audience.slot}'")

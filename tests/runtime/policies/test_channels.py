@@ -106,6 +106,7 @@ def codes(event, stream='sse("notice")', more=""):
 
 
 PRIVATE = 'publish("notice", id) [row notices[id]]'
+TELL = "on _tell(name: String) { publish(name, 1) [caller] }"
 PERSONAL = 'sse("inbox:{req.user}")'
 
 
@@ -120,6 +121,11 @@ PERSONAL = 'sse("inbox:{req.user}")'
         ((PRIVATE, 'let name = "notice"  sse("other", name)'), ["W299"]),
         ((PRIVATE, "_open()", 'on _open() { sse("notice") }'), ["W299"]),
         ((PRIVATE, PERSONAL, "on ws(m: String) [events(notice)] { m }"), ["W299"]),
+        ((PRIVATE, 'sse(req.query["topic"] ?? "")'), ["W299"]),
+        (('publish("no{id}", id) [caller]',), ["W299"]),
+        (('_tell("notice")', 'sse("notice")', TELL), ["W299"]),
+        (('_tell(req.user)  publish("notice", 1) [public]', 'sse("notice", req.user)', TELL), []),
+        (("emit seen(id) [caller]", "sse(req.user)", "} cell B { on seen(id: Int) { id }"), []),
         (('publish("notice", id) [public]',), []),
         (('publish("notice", id) [row tips[id]]',), []),
         (('publish("notice", id) [to "notice", row notices[id]]',), []),

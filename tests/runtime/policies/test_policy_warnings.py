@@ -17,7 +17,7 @@ def program(text, types=""):
         memory {{ docs: Map<Int, Doc> [persistent]  usage: Map<String, Int> [persistent] }}
         policy "own" for d in docs {{ d.owner == caller.user }}
         policy "usage" for (user, n) in usage {{ user == caller.user }}
-        on live(name: String) [GET "/live", user] {{ sse(name) }}
+        on live() [GET "/live", user] {{ sse("other") }}
         on erase(id: Int) [POST "/erase", user] {{ docs.delete(id) }}
         on _idle() {{ progress("p", 1) }}
         every 1h {{ later _idle() [public] }}
