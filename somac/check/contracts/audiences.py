@@ -14,7 +14,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.linking.slot_names import spelling_of
 from ...frontend.program import Program
 from ...frontend.text_edits import Edit
-from ...resolve.access.audiences import audience_of, channel_options, named_slot, options_of
+from ...resolve.access.audiences import audience_of, channel_options, named_slot
 from ...resolve.access.policies import bypasses, policies_at, policies_of
 from ...resolve.access.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
@@ -34,8 +34,8 @@ def audience_errors(program: Program) -> Iterator[Diagnostic]:
     """Yield the audiences that cannot be enforced, and the channels that cannot be used."""
     resolution = effects_of(program).resolution
     for body in resolution.bodies():
-        for node in resolution.nodes(body):
-            for audience in options_of(node):
+        for node in [x for x in resolution.nodes(body) if isinstance(x, n.Later | n.Emit | n.Call)]:
+            for audience in node.audience:
                 head = "invalid channels" if audience.kind == n.CHANNELS else "invalid audience"
                 for problem, fix in _problems(program, body, node, audience):
                     yield error("E258", "other", f"{head}: {problem}", audience, fix)
