@@ -79,6 +79,11 @@ def _term(op: str, sort: Sort, args: tuple[Term, ...] = (), data: Any = None) ->
     return term
 
 
+def restored(op: str, sort: Sort, args: tuple[Term, ...], data: Any) -> Term:
+    """Return the term that had these parts when it was stored."""
+    return _term(op, sort, args, data)
+
+
 def boolean(value: bool) -> Term:
     return _term("constant", "Bool", data=value)
 

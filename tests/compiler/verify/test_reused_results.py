@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import os
-import pickle
 from copy import copy
 from dataclasses import replace
+from decimal import Decimal
+from fractions import Fraction
 from random import Random
 
 import pytest
@@ -16,9 +16,11 @@ from somac.explore import SearchBudget
 from somac.explore.access_search import find_faults
 from somac.explore.explorer import ProgramExplorer
 from somac.prove.goals import program_model
-from somac.prove.smt import workers
+from somac.prove.invariants.queries import Fact
+from somac.prove.results import Obstacle
+from somac.prove.smt import terms, workers
 from somac.prove.symbolic import steps
-from somac.schedule.stored_values import Outdated, Unpacker
+from somac.schedule.stored_values import Outdated, Unpacker, pack
 from somart.core.executor.python import function_loader
 from tests.compiler.verify.edited_project import EDITS, Project
 
@@ -183,5 +185,16 @@ def test_a_damaged_record_gives_a_cold_run(project):
 
 @pytest.mark.parametrize("value", [os.system, eval, ProgramExplorer, Unpacker])
 def test_the_cache_can_name_only_plain_data(value):
+    name = f"{value.__module__}:{value.__name__}"
     with pytest.raises(Outdated):
-        Unpacker({}, [])(base64.b64encode(pickle.dumps(value)).decode())
+        Unpacker({}, [])(json.dumps([[name, "1"], ["list", [0]]]))
+
+
+def test_packed_values_keep_their_types_and_what_they_share():
+    term = terms.number(Fraction(1, 3))
+    fact = Fact(term, waived=frozenset({"loop"}))
+    plain = [None, True, 1, 1.0, "a", ..., Decimal("1.50"), {(1, "a"): {2}}, Obstacle("limit", "x")]
+    values, first, second = Unpacker({}, [])(pack((plain, fact, fact)))
+    assert repr(values) == repr(plain)
+    assert first is second
+    assert (first.term, first.waived) == (term, fact.waived)
