@@ -168,23 +168,9 @@ class ModelWorld:
         self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
         self.change_monitor = ChangeMonitor(self.app.rules, self.taken)
-        self.committed: set[tuple[str, str]] = set()
-        """The public handlers, as (cell, name), whose calls have changed some state."""
-        self.timed_out_handlers: set[str] = set()
-        """The handlers that have timed out in a sampling search, which calls them no more."""
+        self._start_observations()
         self.names = engine.scratch_table("#names")
         """Counts the ids that `uuid` has returned, so that none repeats."""
-        self.covered_blocks: set[int] = set()
-        """The coverage blocks that ran in successful calls."""
-        self.rejections: dict[int, Rejection] = {}
-        """The failed call that got furthest in each block."""
-        self.rejecting_rules: set[str] = set()
-        """The enforced rules that have rejected a call."""
-        self._rule_names = {
-            rule.title: rule.name for cell in self.app.cells.values() for rule in cell.soma_rules
-        }
-        self.overwritten: set[int] = set()
-        """The facts that some call has overwritten or deleted."""
         self.interrupt: Callable[[Steps], Steps] | None = None
         """If set, it returns the part of an `each` that runs before other steps can."""
         self.work_log: list[Work] | None = None
@@ -221,6 +207,24 @@ class ModelWorld:
         self._last_job_key = 0
         self.clock = engine.scratch_table("#clock")
         """The time (key `now`) and when each timer last ran. Both are part of the state."""
+
+    def _start_observations(self) -> None:
+        """Create the records of what the calls of the whole search have done."""
+        self.committed: set[tuple[str, str]] = set()
+        """The public handlers, as (cell, name), whose calls have changed some state."""
+        self.timed_out_handlers: set[str] = set()
+        """The handlers that have timed out in a sampling search, which calls them no more."""
+        self.covered_blocks: set[int] = set()
+        """The coverage blocks that ran in successful calls."""
+        self.rejections: dict[int, Rejection] = {}
+        """The failed call that got furthest in each block."""
+        self.rejecting_rules: set[str] = set()
+        """The enforced rules that have rejected a call."""
+        self._rule_names = {
+            rule.title: rule.name for cell in self.app.cells.values() for rule in cell.soma_rules
+        }
+        self.overwritten: set[int] = set()
+        """The facts that some call has overwritten or deleted."""
 
     def claims_of(self, user: str) -> dict[str, Any]:
         """Return the claims of a user, which are always the same."""
