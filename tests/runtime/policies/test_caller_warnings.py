@@ -126,6 +126,7 @@ def test_a_lookup_that_only_restricts_or_shares_rows_is_not(policies):
         (OWN, "for h in hooks.values { staff.set(h.owner, true) }"),
         (OWN, "for h in of_org(org) { if h.owner != req.user { send(h) } }"),
         (MEMBER, LOOP, ", public"),
+        (ADMIN, "for h in of_org(org) { hooks.delete(h.id) }"),
     ],
     ids=str,
 )
@@ -152,7 +153,6 @@ def test_a_loop_over_hidden_rows_is_reported(case):
         (ROLE, LOOP, ", role(admin)"),
         (ADMIN, "only_admins(org, req.user)\n later fan_out(org) [caller]"),
         (STAFF, f"if !is_admin(org, req.user) {{ return () }}\n {LOOP}"),
-        (ADMIN, "for h in of_org(org) { hooks.delete(h.id) }"),
         (ADMIN, f'send(hooks[1] ?? fail(404, "no"))\n {LOOP}'),
         (ADMIN, "send_all(all_of_org(org))"),
         (ADMIN, "let n = 0\n for h in of_org(org) { n += 1 }\n notes.delete(n)"),
