@@ -108,7 +108,7 @@ def status_view(rows, number):
 
 @app.get("/__soma/ready")
 async def ready():
-    return {}
+    return {"status": "ready"}
 
 
 @app.get("/api/v1/timelines/{name}")
