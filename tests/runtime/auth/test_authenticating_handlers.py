@@ -275,3 +275,16 @@ def test_a_401_names_the_header_that_the_handler_reads():
         on me() [GET "/me", user] { 1 }
     }"""
     assert Served(text).ask("GET", "/me").json["error"].endswith("send X-Key: …")
+
+
+def test_the_handler_can_tell_a_handshake_from_a_request():
+    source = """cell A [user] {
+        on identify(req: Request, key: String [header("X-Key")]) -> Caller? [authenticate] {
+            if req.via == "http" { return { user: key } }
+        }
+        on ws(message: String) { message }
+    }"""
+    streams = Served(source).site.streams
+    for upgrade in ({}, {b"upgrade": b"websocket"}):
+        request = Request("GET", "/", {b"x-key": b"ann", **upgrade})
+        assert trio.run(streams.socket_check("ws", request, ""), None) == (not upgrade)

@@ -169,7 +169,7 @@ class Authenticator:
         return (("WWW-Authenticate", f'{self._scheme} realm="{self._program}"{more}'),)
 
     def _is_signed(self, request: Request, senders: Sequence[str]) -> bool:
-        if request.headers.get(_UPGRADE, b"").lower() == b"websocket":
+        if opens_socket(request):
             return False  # a signature of the handshake says nothing about the messages
         if request.transfer_caller is not None and not set(senders).isdisjoint(request.signers):
             return True  # its timestamp may be too old by now
@@ -380,6 +380,11 @@ class Authenticator:
         fields["user"], fields["roles"] = caller.user, list(caller.roles)
         fields["claims"] = caller.claims or {}
         return fields
+
+
+def opens_socket(request: Request) -> bool:
+    """Return whether a request is the handshake of a WebSocket."""
+    return request.headers.get(_UPGRADE, b"").lower() == b"websocket"
 
 
 def cookie_header(name: str, value: str, seconds: int) -> tuple[str, str]:

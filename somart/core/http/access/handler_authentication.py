@@ -15,14 +15,14 @@ from ...executor.transaction_loop import memory_only
 from ...model.program_spec import HandlerInfo
 from ...validation.claims import wire_claims
 from ...validation.mismatch import TypeMismatch
-from ...validation.request_type import with_request
+from ...validation.request_type import HTTP, WEBSOCKET, with_request
 from ...values import Value
 from ..auth.credential_sources import COOKIE, REQUEST, AuthenticatingHandler
 from ..messages.limits import DEFAULT_LIMITS
 from ..messages.message import Caller, Request
 from ..routes.dry_run import with_rollback
 from ..routes.routing import path_of
-from .authenticator import NOBODY, Authenticator
+from .authenticator import NOBODY, Authenticator, opens_socket
 
 if TYPE_CHECKING:
     from ...executor.app import App, BoundHandler
@@ -97,7 +97,8 @@ class HandlerAuthentication:
         sender: str,
     ) -> Value:
         if ready.info.requests:
-            whole = self._gate.value(NOBODY, request, path_of(request), sender)
+            via = WEBSOCKET if opens_socket(request) else HTTP
+            whole = self._gate.value(NOBODY, request, path_of(request), sender, via)
             args = with_request(ready.info, args, whole | {"cookies": cookies})
         is_dry = ready.info.effects and (request.method == "HEAD" or request.identified is not None)
         result = await self._run_queued(ready, args, self._gate.address(request, sender), is_dry)
