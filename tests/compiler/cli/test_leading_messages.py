@@ -169,3 +169,15 @@ def test_the_options_of_a_job_may_begin_on_the_next_line(soma, options):
     }"""
     code, text = soma(source.replace("OPTIONS", options), "test")
     assert code == 0, text
+
+
+def test_an_option_on_the_next_line_may_have_a_list_or_a_negative_number(soma):
+    source = """cell A {
+        on finish() { print(1) }
+        on begin(to: String, priority: Int) { CALL }
+    }
+    test "it is no List" { assert begin("x", 1) == () }"""
+    code, text = soma(source.replace("CALL", 'publish("m", 1)\n [to ["a:{to}"], public]'), "test")
+    assert code == 0, text
+    _, text = soma(source.replace("CALL", "later finish()\n [priority -1]"), "check")
+    assert "invalid value for option `priority`" in text
