@@ -59,6 +59,7 @@ _BOOKKEEPING = {
     Effect.ENQUEUE: 3,
 }
 """The most rows of the runtime's own tables that one operation reads."""
+_INDEXED_ALTERNATIVES = "mark the handler `[bounded]`, which indexes its order for the policy"
 _REPORTS = ("agg", "aggregate", "sum", "distinct", "count", "len")
 _UNIT = n.Unit()
 
@@ -661,6 +662,8 @@ class _QueryCost:
         if extent is Extent.UNTIL_FULL:
             # A race between exact routes ends with the rows that match.
             is_exact = self._route.races and self._plan.routes[1].exact
+            if is_exact and self._case.has_alternatives:  # those may be a share of the slot
+                is_exact, advice = False, _INDEXED_ALTERNATIVES
             warns = not is_exact and self._may_read_all()
             return _unbounded(Growth.PAGE, f"reads {name} {UNTIL_FULL}", self._read, warns, advice)
         last = self._case.pipeline.stages[-1][1].method if self._case.pipeline.stages else ""

@@ -23,7 +23,7 @@ from somart.core.model.query import (
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
-from ..frontend.catalogue.builtins import TEXT_SEARCH, Effect
+from ..frontend.catalogue.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
 from ..frontend.program import Program, per_program
 from ..resolve.annotations.scale_settings import BOUNDED
 from ..resolve.code.bodies import Body
@@ -127,6 +127,10 @@ class ProgramPipelines:
         claims = (x for x in code.graph.bodies if x.handler and BOUNDED in x.handler.annotations)
         self.bounded = {id(body.root) for body in code.graph.reachable(claims)}
         """Those of the `[bounded]` handlers, and of all that they call."""
+        calls = code.effects.in_bodies(code.graph.bodies, Effect.ENVIRONMENT)
+        downloads = code.graph.reachable(one.body for one in calls if one.name in ROW_STREAMS)
+        self.with_indexed_alternatives = self.bounded | {id(body.root) for body in downloads}
+        """Those that need an index for each alternative of a policy. A download runs no race."""
 
     def of(self, body: Body) -> Instance:
         """Return the instance that takes and returns ordinary values."""
@@ -351,7 +355,7 @@ class _Tracer:
         if source := self._code.source(self._body, node):
             is_filtered = self._code.is_filtered(self._body, source.slot[1])
             policies = self._program.policy_filters(source) if is_filtered else ()
-            if id(self._body.root) in self._program.bounded:  # each alternative gets its index
+            if id(self._body.root) in self._program.with_indexed_alternatives:
                 policies = tuple(x._replace(alternatives=Alternatives()) for x in policies)
             return (Pipeline(source, instance, node, policies=policies),)
         if isinstance(node, n.If | n.Match):

@@ -277,7 +277,8 @@ def merged_alternatives(of_policies: Iterable[Alternatives]) -> Alternatives:
 
 def _is_key(comparison: Comparison[Any], is_unit: Callable[[Any], bool]) -> bool:
     column, op, operand = comparison
-    return op in (EQUAL, IN) and not column.endswith(":Bool") and not is_unit(operand)
+    has_few_values = column.endswith((":Bool", ":Variant"))
+    return op in (EQUAL, IN) and not has_few_values and not is_unit(operand)
 
 
 def _may_fail_outside(clause: Clause) -> bool:

@@ -279,6 +279,9 @@ class Execution:
         has_values = values or bool(policy and policy.needs_values())
         cursor = route.cursor(ranges, has_values)
         next_rows: ReadRows
+        if self.caller_race and self.pause is None:
+            # Where a range is read whole, no short page can show that most rows are hidden.
+            await self.caller_race.after_hidden(await fetched(cursor.rows_to_sort) // 4)
         if route.races or self.join_race or self.caller_race:
             next_rows = self._raced_rows(route, ranges, cursor, has_values).read
         else:

@@ -90,7 +90,7 @@ def _is_unit(operand: Value) -> bool:
 
 
 def with_indexed_alternatives(filters: Sequence[PolicyFilter]) -> list[PolicyFilter]:
-    """Return the filters for a `[bounded]` handler, which has an index for each alternative."""
+    """Return the filters for a query that has an index for each alternative of a policy."""
     return [policy._replace(alternatives=q.Alternatives()) for policy in filters]
 
 

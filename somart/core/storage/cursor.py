@@ -49,6 +49,7 @@ class Cursor:
         values: bool = True,
         ties: int = 0,
     ) -> None:
+        self._reader, self._table = reader, table
         self._merges = order is not None and len(ranges) > 1
         self._streams: list[_KeyStream | _IndexStream] = []
         for one in ranges:
@@ -64,6 +65,12 @@ class Cursor:
     def done(self) -> bool:
         """Whether it is known that no rows are left."""
         return not any(stream.rows or stream.rest for stream in self._streams)
+
+    def rows_to_sort(self) -> int:
+        """Count the rows of the ranges that even a short page reads whole."""
+        of_indexes = (one for one in self._streams if isinstance(one, _IndexStream))
+        whole = (part for stream in of_indexes for part, is_whole in stream.rest if is_whole)
+        return sum(gather([partial(count, self._reader, self._table, part) for part in whole]))
 
     def read(self, most: int | None = None) -> list[Row]:
         """Return the next `most` rows, or all. Only the last result is shorter."""

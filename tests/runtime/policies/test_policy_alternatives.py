@@ -186,7 +186,7 @@ def test_a_policy_that_admits_a_share_of_the_slot_silences_no_warning(policy):
     assert warned(policy, bodies) >= scans
 
 
-LISTS = [query(f"p.{x}", NEWEST) for x in ("tag == user", "topic == 1", "level == Open")]
+LISTS = [query(f"p.{x}", NEWEST) for x in ("tag == user", "topic == 1", "stage == user")]
 LISTS.append('posts.values |> filter(p => p.tag == user) |> text_search(user, "text") |> take(5)')
 
 
@@ -204,7 +204,37 @@ def test_personal_alternatives_add_one_index_each(policy):
 def test_alternatives_do_not_multiply_with_orders(policy):
     bodies = [f'posts.values |> sort_by("{x}") |> take(5)' for x in ("at", "topic", "text", "tag")]
     assert indexes(policy, bodies) <= len(bodies) + policy.count("||") + 1
-    assert not warned(policy, bodies) or "follows" in policy
+    assert warned(policy, bodies) == (set() if policy in PERSONAL else {*bodies})
+
+
+SHARES_OF_ROWS = [
+    query("p.level == Open", NEWEST),
+    query("p.level == Open", "len()"),
+    query('contains(["t0", "t1"], p.tag)', "len()"),
+    query("p.tag == user", 'sort_by("at") |> take(5)'),  # its index is not in the order of keys
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", PERSONAL)
+@pytest.mark.parametrize("backend", ["node"], indirect=True)
+def test_a_caller_with_few_rows_reads_no_share_of_the_slot(backend, policy):
+    async def main():
+        async with backend.deploy(source(policy, SHARES_OF_ROWS), "2028") as version:
+            await fill(version.app, rows(3000))
+            for at, body in enumerate(SHARES_OF_ROWS):
+                _, read = await measured(version.app, at, "ann")
+                assert read <= 300, body
+
+    trio.run(main)
+
+
+@pytest.mark.parametrize("policy", PERSONAL | COMMON)
+def test_an_enum_and_a_download_get_an_index_for_each_alternative(policy):
+    download = 'stream_jsonl(posts.values |> filter(p => p.tag == user), "posts.jsonl")'
+    for body in (download, query("p.level == Closed", NEWEST)):
+        assert "in step with" not in plans_text(loaded(policy, [body]))
+        assert indexes(policy, [body]) > 2 or "level" in policy
 
 
 @pytest.mark.slow
