@@ -208,6 +208,14 @@ class Authenticator:
             await self._verify(request)
         return self.sessions(request, sender)
 
+    def recall_revocable(self, request: Request, sender: str) -> list[Session] | None:
+        """Return what `revocable` would, or None if that or the response may have to wait."""
+        tokens, token = self._credentials.tokens, self._token_for(None, request)
+        if tokens and token and request.bearer is None:
+            request.bearer = tokens.recall(token)
+        is_unverified = token is not None and request.bearer is None
+        return None if self.has_providers or is_unverified else self.sessions(request, sender)
+
     def sessions(self, request: Request, sender: str) -> list[Session]:
         """Return the sessions of the verified token and the cookie. The first one is the caller."""
         bearer, cookie = request.bearer, self.session_token(request, sender)
