@@ -1,16 +1,18 @@
 """Decides which calls are contended, and by which key they are routed. No I/O.
 
 A conflict with another node makes the argument that names the row hot. It stays hot while its owner
-gets calls for it from several nodes. If a handler keeps conflicting regardless, no argument names
-the contended rows, and all calls that use the slot go to one node for a while.
+gets calls for it from several nodes. If a row or a handler keeps conflicting regardless, no
+argument names the contended rows, and all calls that use the slot go to one node for a while.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from math import inf
+from typing import NamedTuple
 
 from ...core.model.program_spec import HandlerInfo
 from ...core.protocols.ring_hash import hash64
@@ -24,18 +26,34 @@ _OVERLAP_SECONDS = 3.0
 """Calls from two nodes within this time keep their key hot."""
 _WINDOW_CALLS, _WINDOW_CONFLICTS = 96, 24
 """With this many conflicts in this many calls, a handler is better off on one node."""
+_ROW_CONFLICTS = 3
+"""With this many conflicts on one row within `_OVERLAP_SECONDS`, so are the users of its slot."""
 _KEY_CHARS = 128
 
 _hash = lru_cache(HOT_KEYS)(hash64)
 
 
+def slot_owners(handlers: Iterable[HandlerInfo]) -> dict[str, int]:
+    """Return the key of the owner of each slot, for when the whole slot is hot.
+
+    A call runs on one node, so the slots that any writer uses together have the same owner.
+    """
+    groups: dict[str, set[str]] = {}
+    for info in handlers:
+        own = [groups.setdefault(slot, {slot}) for slot in info.affinity]
+        if info.changes:
+            united = set[str]().union(*own)
+            groups.update(dict.fromkeys(united, united))
+    return {slot: _hash(f"\1{min(group)}") for slot, group in groups.items()}
+
+
 class Affinity:
     """The routing keys of a handler, which are positions on the ring, and its recent conflicts."""
 
-    def __init__(self, cell: str, info: HandlerInfo) -> None:
+    def __init__(self, info: HandlerInfo, owners: Mapping[str, int]) -> None:
         self.info = info
-        self.cell_key = _hash(cell)
-        self.slot_keys = {slot: _hash(f"\0{cell}.{slot}") for slot in info.affinity}
+        self.slot_keys = {slot: _hash(f"\0{slot}") for slot in info.affinity}
+        self.owners = {key: owners[slot] for slot, key in self.slot_keys.items()}
         paths = dict.fromkeys(filter(None, info.affinity.values()))
         self.paths = sorted(paths, key=lambda path: path[0] != "=")  # all calls share a constant
         self.calls = self.conflicts = 0
@@ -54,7 +72,14 @@ class Affinity:
             value = value[0]
         if type(value) is str or (type(value) is int and value.bit_length() <= _KEY_CHARS):
             return _hash(str(value)[:_KEY_CHARS])
-        return self.cell_key
+        return next(iter(self.owners.values()))
+
+
+class Loss(NamedTuple):
+    """The slot on which a call has lost, and the row or the range if the call writes there too."""
+
+    slot: str
+    row: Hashable = None
 
 
 @dataclass(slots=True)
@@ -71,6 +96,8 @@ class Contention:
     def __init__(self, announce: Callable[[int], None]) -> None:
         self._announce = announce
         self._hot: dict[int, _HotKey] = {}
+        self._lost_rows: Counter[Hashable] = Counter()
+        self._counting_since = -inf
 
     def route(self, handler: Affinity, args: Sequence[Value], now: float) -> int | None:
         """Return the key whose owner should run a call, or None if any node may."""
@@ -78,9 +105,9 @@ class Contention:
         is_lookup = not handler.info.changes and len(handler.slot_keys) == 1
         if not self._hot or (is_lookup and now > handler.last_conflict + HOT_SECONDS):
             return None
-        for key in handler.slot_keys.values():
+        for key, owner in handler.owners.items():
             if key in self._hot and self._find(key, now):
-                return handler.cell_key
+                return owner
         keys = (handler.key(path, args) for path in handler.paths)
         return next((key for key in keys if self._find(key, now)), None)
 
@@ -95,19 +122,29 @@ class Contention:
             hot.last_call, hot.last_origin = now, origin
 
     def note_conflict(
-        self, handler: Affinity, args: Sequence[Value], slot: str, began: float, now: float
+        self, handler: Affinity, args: Sequence[Value], loss: Loss, began: float, now: float
     ) -> None:
-        """Record that a call has lost against another node's write to a slot."""
-        handler.last_conflict = now
+        """Record that a call has lost against another node's write."""
+        handler.last_conflict, slot = now, loss.slot
         if not handler.info.changes or slot not in handler.slot_keys:
             return
         path = handler.info.affinity[slot] or next(iter(handler.paths), "")
         key = handler.key(path, args) if path else handler.slot_keys[slot]
         known = self._find(key, now)
-        handler.conflicts += known is None or began > known.since + _SETTLE_SECONDS
         self._heat(key, now)
-        if handler.conflicts >= _WINDOW_CONFLICTS:
-            self._heat(handler.slot_keys[slot], now)
+        if known is None or began > known.since + _SETTLE_SECONDS:
+            handler.conflicts += 1
+            is_row_hot = loss.row is not None and self._count(loss.row, now) >= _ROW_CONFLICTS
+            if is_row_hot or handler.conflicts >= _WINDOW_CONFLICTS:
+                self._heat(handler.slot_keys[slot], now)
+
+    def _count(self, row: Hashable, now: float) -> int:
+        """Return the recent conflicts on a row that routing by arguments has not prevented."""
+        if now > self._counting_since + _OVERLAP_SECONDS or len(self._lost_rows) > HOT_KEYS:
+            self._lost_rows.clear()
+            self._counting_since = now
+        self._lost_rows[row] += 1
+        return self._lost_rows[row]
 
     def mark_hot(self, key: int, now: float) -> None:
         """Route by a key for the next `HOT_SECONDS`."""

@@ -21,7 +21,7 @@ from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import SEGMENT_SHIFT
 from ..store.batches.member import ForeignConflict
 from ..store.receipts import RECEIPTS, Declined, Receipts
-from .contention import Affinity, Contention
+from .contention import Affinity, Contention, Loss, slot_owners
 from .incoming import MOST_BYTES, ForwardedRequest
 from .messages import Call, Hint, Hot, PeerMessage, Ping
 from .outgoing import RESULTS, Outgoing
@@ -61,10 +61,10 @@ class Forwarder:
         infos = [(cell.soma_path, info) for cell in cells for info in cell.soma_handlers.values()]
         if any(info.error_handler and info.changes for _, info in infos):
             infos = []  # its transaction has no receipt, so it could take effect twice
+        infos = [(cell, x) for cell, x in infos if x.affinity and not (x.outside or x.record)]
+        owners = slot_owners(info for _, info in infos)
         self._handlers: dict[Hashable, Affinity] = {
-            (cell, info.name): Affinity(cell, info)
-            for cell, info in infos
-            if info.affinity and not (info.outside or info.record)
+            (cell, info.name): Affinity(info, owners) for cell, info in infos
         }
 
     # --- routing ----------------------------------------------------------------------------------
@@ -102,7 +102,8 @@ class Forwarder:
         """Learn from a conflict, and return whether the call should leave this node."""
         if isinstance(conflict, ForeignConflict):
             slot = self._slots.get(conflict.table.removesuffix("#log"), "")
-            self._contention.note_conflict(handler, args, slot, began, monotonic())
+            loss = Loss(slot, conflict.contended)
+            self._contention.note_conflict(handler, args, loss, began, monotonic())
         if origin is not None:
             return conflict.table == RECEIPTS or not origin.is_open
         return self._owner(self._contention.route(handler, args, monotonic())) is not None

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import cache
 from io import StringIO
-from itertools import count
+from itertools import count, product
 from random import Random
 from time import monotonic
 
@@ -29,7 +29,8 @@ from somart.core.protocols.wire.handshake import Hello
 from somart.core.protocols.wire.transport_security import BusSecurity
 from somart.postgres.database_node import DatabaseNode, DatabaseSettings
 from somart.postgres.peers import network, outgoing
-from somart.postgres.peers.contention import HOT_SECONDS, Affinity, Contention
+from somart.postgres.peers.contention import HOT_SECONDS, Affinity, Contention, Loss, slot_owners
+from somart.postgres.peers.forwarder import Forwarder
 from somart.postgres.peers.incoming import ForwardedRequest
 from somart.postgres.store.receipts import Receipts
 from tests.support.postgres import PostgresServer, needs_postgres
@@ -58,6 +59,7 @@ SOURCE = """cell App {
     on sell(shop: String) { _bump(shop) }
     on sold(shop: String) { shops.get(shop) ?? 0 }
     on login(shop: String) { sign_in("ada")  _bump(shop) }
+    on logout() [user] { sign_out() }
     on who(req: Request, shop: String) [user] { [req.user, req.ip, _bump(shop)] }
     on large(shop: String) { [_bump(shop), range(0, 60000)] }
     on refuse(shop: String) { require _bump(shop) < 0 else 418 "no" }
@@ -238,6 +240,27 @@ def test_a_forwarded_call_behaves_like_a_local_one(on_two_nodes, monkeypatch):
     on_two_nodes(test)
 
 
+def test_a_call_that_returns_to_its_node_confirms_its_session_again(on_two_nodes, monkeypatch):
+    """Its first run has read an outdated session, and the owner of its row does not take it."""
+
+    async def declined(*_):
+        return None
+
+    async def test(first, second):
+        cookie = dict((await post(first, "/login/a")).headers)["Set-Cookie"].split(";")[0]
+        headers = {b"cookie": cookie.encode()}
+        assert await result(first, "/who/a", None, headers) == ["ada", "192.0.2.7", 2]
+        monkeypatch.setattr(first.forwarding._hints, "apply", lambda _hint: None)
+        assert (await post(second, "/logout", None, headers)).status == 200
+        monkeypatch.setattr(Forwarder, "_on_conflict", lambda *_: True)
+        monkeypatch.setattr(Forwarder, "_forward", declined)
+        await until(lambda: first.forwarding._owners)
+        assert (await post(first, "/who/a", None, headers)).status == 401
+        assert await result(second, "/sold/a") == 2
+
+    on_two_nodes(test)
+
+
 def test_another_version_gets_only_hints_and_a_stranger_nothing(on_two_nodes):
     async def test(first, second):
         for shop in "abcdefgh":
@@ -267,11 +290,54 @@ def test_the_compiler_derives_what_names_each_row():
         assert {name: handlers[name].affinity for name in expected} == expected
 
 
+def affinities(spec):
+    infos = [info for cell in spec.cells for info in cell.soma_handlers.values() if info.affinity]
+    return {info.name: Affinity(info, slot_owners(infos)) for info in infos}
+
+
+SALE = """cell Stock {
+    memory { seats: Map<Int, Int> [persistent], event_of: Map<Int, Int> [persistent] }
+    on take(event: Int) { seats.set(event, (seats[event] ?? 0) + 1) }
+    on by_cart(cart: Int) { take(event_of[cart] ?? 1) }
+}
+cell Orders {
+    memory { orders: Map<Int, Int> [persistent] }
+    on order(id: Int) { orders.set(id, 1)  Stock.by_cart(id) }
+    on note(id: Int) { orders.set(id, 2) }
+}
+cell Polls {
+    memory { votes: Map<Int, Int> [persistent] }
+    on vote(id: Int) { votes.set(id, 1) }
+}"""
+
+
+@pytest.mark.parametrize("losers", [*product(["by_cart", "order"], repeat=3)], ids=" ".join)
+def test_a_row_that_no_argument_names_soon_has_one_owner_for_all_cells(losers):
+    contention, handlers = Contention(lambda _key: None), affinities(compile_text(SALE))
+    for cart, name in enumerate(losers, 10):
+        contention.note_conflict(handlers[name], [cart], Loss("seats", "1"), 0, 0)
+    for other in range(3):  # a second hot slot changes nothing
+        contention.note_conflict(handlers["note"], [other], Loss("orders", "5"), 1, 1)
+    users = product(("take", "by_cart", "order", "note"), (1, 10, 99))
+    [owner] = {contention.route(handlers[name], [number], 1) for name, number in users}
+    assert owner is not None
+    assert contention.route(handlers["vote"], [77], 1) is None
+
+
+@pytest.mark.parametrize("is_written", [True, False])
+def test_conflicts_on_separate_rows_or_on_one_that_is_only_read_leave_a_slot_spread(is_written):
+    contention, take = Contention(lambda _key: None), affinities(compile_text(SALE))["take"]
+    for event in [*range(10)] * 3:
+        contention.note_conflict(take, [event], Loss("seats", event if is_written else None), 0, 0)
+    routes = [contention.route(take, [event], 0) for event in (1, 2, 99)]
+    assert routes == [hash64("1"), hash64("2"), None]
+
+
 @pytest.mark.parametrize(("origins", "stays_hot"), [("ab", True), ("aa", False)])
 def test_a_key_stays_hot_only_while_several_nodes_use_it(origins, stays_hot):
     contention, args = Contention(lambda _key: None), [{"shop": 7}]
-    handler = Affinity("App", program().cells[0].soma_handlers["nested"])
-    contention.note_conflict(handler, args, "shops", 0, 0)
+    handler = affinities(program())["nested"]
+    contention.note_conflict(handler, args, Loss("shops", "7"), 0, 0)
     assert contention.route(handler, args, 0) == hash64("7")
     assert contention.route(handler, [{"shop": 8}], 0) is None
     for now in range(3 * int(HOT_SECONDS)):

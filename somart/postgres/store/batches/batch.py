@@ -7,8 +7,9 @@ other reads by the database, against its state before the batch.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import count
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from itertools import chain, count
 from typing import Any
 
 from ....core.base import limits
@@ -117,6 +118,13 @@ def _forget_range(read: RangeRead, cache: Cache) -> type[Conflict]:
     return ForeignConflict
 
 
+def _conflict(kind: type[Conflict], table: PostgresTable, contended: Hashable) -> Conflict:
+    conflict = kind(table.name)
+    if isinstance(conflict, ForeignConflict) and contended is not None:
+        conflict.contended = table.name, contended
+    return conflict
+
+
 class Outdated:
     """The `reads` that the database has rejected, and the `versions` of failed members."""
 
@@ -126,24 +134,27 @@ class Outdated:
 
     def conflict_of(self, member: Member) -> Conflict | None:
         """Return the conflict if a member has made one of the reads, or read a lost write."""
-        if self.reads:
-            for seen in member.reads.items():
-                if seen in self.reads:
-                    return self.reads[seen](seen[0][0].name)
+        conflicts = list(self._conflicts(member)) if self.reads else []
+        contended = (one for one in conflicts if getattr(one, "contended", None))
+        return next(chain(contended, conflicts), None) or self.inherited_by(member)
+
+    def _conflicts(self, member: Member) -> Iterator[Conflict]:
+        written = {(write.table, write.key) for write in member.writes}
+        for row, version in member.reads.items():
+            if kind := self.reads.get((row, version)):
+                yield _conflict(kind, row[0], row[1] if row in written else None)
+        tables = {table for table, _ in written}
         for read in member.ranges:
-            if read in self.reads:
-                return self.reads[read](read.tables[-1].name)
-        return self.inherited_by(member)
+            if kind := self.reads.get(read):
+                table = read.tables[-1]
+                yield _conflict(kind, table, read.query if table in tables else None)
 
     def inherited_by(self, member: Member) -> Conflict | None:
         """Return the conflict if a member has read a lost write."""
         for version in member.depends:
             if (lost := self.versions.get(version)) is not None:
-                return (
-                    Overtaken(lost.table, member.rivalry)
-                    if isinstance(lost, Busy)
-                    else type(lost)(lost.table)
-                )
+                is_busy = isinstance(lost, Busy)
+                return Overtaken(lost.table, member.rivalry) if is_busy else copy(lost)
         return None
 
 

@@ -7,7 +7,7 @@ theirs, or with those of another waiting member.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from sys import maxsize
@@ -177,7 +177,12 @@ class Member:
 
 
 class ForeignConflict(Conflict):
-    """Another node has changed a row or a range that was read."""
+    """Another node has changed a row or a range that was read.
+
+    `contended` identifies that, if the transaction writes there too.
+    """
+
+    contended: Hashable = None
 
 
 class Overtaken(Busy):
