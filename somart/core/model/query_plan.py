@@ -344,6 +344,17 @@ class Plan:
         layout = self.layout._replace(indexes=indexes)
         return Plan(layout, self._steps, self.clauses, self.paths)._sorted_route()
 
+    def has_one_range(self, route: Route) -> bool:
+        """Return whether a route reads a single range of an index, whatever the operands."""
+        access, *others = route.accesses or [Access(None)]
+        is_listed = any(self.clauses[0][at][1] == IN for at in access.equal)
+        return access.index is not None and not (others or is_listed)
+
+    def searches_one_range(self, route: Route) -> bool:
+        """Return whether a handler's single statement finds the keys of a search first."""
+        is_plain = route.searches and not is_state(route.indexes[0].columns[0])
+        return is_plain and self.has_one_range(route)
+
     def tests_only_words(self, route: Route) -> bool:
         """Return whether a route `searches`, and its ranges serve all conditions but that one."""
         for access, clause in zip(route.accesses or (), self.clauses, strict=False):

@@ -238,8 +238,9 @@ class Execution:
 
     async def _open(self, ranges: Ranges) -> Stream:
         plan, route = self._plan, self._routes[0]
-        # A statement has sent the rows of a rare word already, and gives up on any other.
-        if route.searches and not (self._table.remote and CURRENT.get().is_fetched):
+        # In several ranges, a statement sends the rows of a rare word, and gives up on any other.
+        is_fetched = self._table.remote and CURRENT.get().is_fetched
+        if route.searches_one_range or (route.searches and not is_fetched):
             return await self._search(route, ranges)
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))

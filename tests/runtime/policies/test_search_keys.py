@@ -23,6 +23,7 @@ from somart.core.values.search_words import TextSearch
 from somart.postgres.store.administration.maintenance import Maintenance
 from somart.postgres.store.cached.ranges import KeySetRead
 from somart.postgres.store.layout.table import PostgresTable
+from somart.postgres.store.statements.handlers import HandlerStatements
 from tests.backends.stores.engine_hosts import on_postgres
 from tests.runtime.policies.read_programs import naive
 from tests.runtime.rules.rule_backends import BACKENDS
@@ -297,7 +298,29 @@ def test_the_database_counts_and_pages_many_keys_without_sending_them(backend, m
                 assert len(page) == 3
 
     monkeypatch.setattr(KeySetRead, "receive", record)
+    monkeypatch.setattr(HandlerStatements, "handler", lambda *_: None)  # as if it wrote
     trio.run(main)
+
+
+@pytest.mark.parametrize("backend", ["postgres"], indirect=True)
+def test_one_statement_serves_a_page_and_its_total_for_any_number_of_matches(backend, monkeypatch):
+    pages = [*CALLS[:2], CALLS[-1], ("rare the c", 0), ("rare", 0), ("none", 0)]
+    calls = list(product(["newest", "oldest"], pages))
+
+    async def results(app):
+        return [await outcome(app, *call) for call in calls]
+
+    async def of_naive(app):
+        for key in EXPIRED:
+            await app.run(app.A, False, write, [app.A.notes.table, str(key), None])
+        return await results(app)
+
+    async def main():
+        async with filled(backend) as app:
+            monkeypatch.setattr(KeySetRead, "__init__", None)  # any further step would fail
+            return await results(app)
+
+    assert trio.run(main) == trio.run(in_memory, naive(PROGRAM), notes(), of_naive)
 
 
 @pytest.mark.parametrize("backend", ["postgres", "shards"], indirect=True)

@@ -50,6 +50,7 @@ class PreparedRoute:
         self.is_scan, self.has_index = route.accesses is None, bool(route.indexes)
         self.counts_entries = plan.counts_entries(route)
         self.searches, self.tests_only_words = route.searches, plan.tests_only_words(route)
+        self.searches_one_range = plan.searches_one_range(route)
         # Sorting by key also removes the rows that a range repeats.
         has_repeats = route.repeats and plan.goal != "exists"
         self.needs_key_sort = route.order is None and (has_repeats or not plan.any_order)

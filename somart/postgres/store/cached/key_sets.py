@@ -72,6 +72,15 @@ def matching_query(page: Page, index_id: bytes, matching: IndexRange, empty_rang
         ) page"""
 
 
+def key_in_entry(start: str, room: int) -> str:
+    """Return the key of the row of an `entry` whose last column begins at `start`.
+
+    Taking it from `owner` would visit the heap.
+    """
+    end = f"position({bytes_literal(bytes(1))} in substr(entry, {start}, {room}))"
+    return f"substr(entry, {start} + 1 + coalesce(nullif({end}, 0), {room + HASH_BYTES}))"
+
+
 def _expired_keys(table: PostgresTable, now: int) -> str:
     expired = f"expires > 0 and expires <= {now}"
     return f"select key from soma.rows where table_id = {table.id} and {expired}"
@@ -88,8 +97,8 @@ class _KeyQuery:
     def __init__(self, table: PostgresTable, wanted: IndexRange) -> None:
         self._id = table.indexes[wanted.index].id
         self._items = wanted.item_ranges()
-        self._room = wanted.index.columns[-1].room
-        self._item_start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
+        start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
+        self._key = key_in_entry(str(start), wanted.index.columns[-1].room)
 
     def intersection(self) -> str:
         """Read all ranges, unless one is so short that its rows can be looked up in the others."""
@@ -106,7 +115,7 @@ class _KeyQuery:
                 select * from (values {ranges}) ranges(low, high) where ({size}) < {most} limit 1
             ) select key from (
                 select distinct key from rare, lateral (
-                    select {self._key()} from {within} offset 0
+                    select {self._key} from {within} offset 0
                 ) listed(key) offset 0
             ) candidates where {self.has_all()}
             union all select key from ({of_all}) common where not exists (select from rare)"""
@@ -125,14 +134,8 @@ class _KeyQuery:
             return f"select substr(entry, {len(self._id + item.whole) + 1}) as key from {source}"
         # A recursive union always hashes. For `distinct`, the server may choose to sort.
         return f"""with recursive keys(key) as (
-            select {self._key()} from {source} union select key from keys where false
+            select {self._key} from {source} union select key from keys where false
         ) select key from keys"""
-
-    def _key(self) -> str:
-        """Return the key of an entry's row. Taking it from `owner` would visit the heap."""
-        start, room = self._item_start, self._room
-        end = f"position({bytes_literal(bytes(1))} in substr(entry, {start}, {room}))"
-        return f"substr(entry, {start + 1} + coalesce(nullif({end}, 0), {room + HASH_BYTES}))"
 
     def _has(self, item: ItemRange) -> str:
         if item.whole:

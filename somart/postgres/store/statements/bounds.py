@@ -29,6 +29,8 @@ from .scopes import BYTEAS, Parameters, Scope
 _HIGHEST, _END = x.constant(chr(sys.maxunicode).encode()), x.constant(b"\xff")
 MOST_RANGES = 256
 """The values of a `contains` that get a range each."""
+_MOST_WORDS = 60
+"""The ranges of a search, each of which gets a bit of a `bigint`."""
 
 
 class Given(NamedTuple):
@@ -90,6 +92,28 @@ class Bounds:
         source = f"(select * from {every} where low <= high) r"
         return Ranges("r.low", "r.high", "r.prefix", source)
 
+    def words(self, access: Access, clause: q.Clause, test: str) -> tuple[str, str]:
+        """Return the prefix of a search's ranges, and an array of their low and then high ends."""
+        index, fixed = self._bound.index_of(access), len(access.equal)
+        assert index is not None
+        (template,), operands = q.template_of([clause])
+        select = self._bound.slot.queries.selectors.of_access(access, template)
+
+        def encode(call: Call) -> bytes | None:
+            known = [one.of(call) if type(one) is Given else None for one in operands]
+            (wanted,) = select(known).parts
+            start = sum(map(len, index.parts(wanted.low)[:fixed]))
+            pairs = {(item.low[start:], item.high[start:]) for item in wanted.item_ranges()}
+            if len(pairs) > _MOST_WORDS:
+                return None
+            return byteas([pair[end] for end in (0, 1) for pair in pairs]).packed
+
+        words = self._parameters.add((index, access, *clause), encode, BYTEAS)
+        prefix = self._scope.bind(self._prefix(index, [clause[at].operand for at in access.equal]))
+        ends = f"array(select {prefix} || unnest({words}))"
+        is_read = " and ".join(filter(None, [test, f"{prefix} is not null"]))
+        return prefix, self._scope.bind(f"case when {is_read} then {ends} end")
+
     def _array(self, items: Given) -> Sql:
         def encode(call: Call) -> bytes:
             return byteas(list(map(x.text_form, items.of(call)[:MOST_RANGES]))).packed
@@ -125,10 +149,13 @@ class Bounds:
         index = self._bound.index_of(access)
         if index is None:
             return self._of_keys(equal, bounds)
-        prefix = " || ".join(self._part(index, *one) for one in enumerate(equal)) or x.constant(b"")
+        prefix = self._prefix(index, equal)
         ends = [self._interval(index, len(equal), bound.op, bound.operand) for bound in bounds]
         low, high = _intersection(ends or [(x.constant(FIRST), _END)])
         return Ranges(f"{prefix} || {low}", f"{prefix} || {high}", prefix)
+
+    def _prefix(self, index: Index, equal: Sequence[Given | Sql]) -> str:
+        return " || ".join(self._part(index, *one) for one in enumerate(equal)) or x.constant(b"")
 
     def _part(self, index: Index, number: int, operand: Given | Sql) -> str:
         column = index.columns[number]

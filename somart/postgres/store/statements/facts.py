@@ -2,7 +2,8 @@
 
 Each fact names what it is about: a key comes with its row, and a range with its first entries or
 their number. So it is true of the snapshot however the key or the range was computed, and the
-results of handlers depend only on this module, `fences_and_flags.py`, `rows.py` and `reader.py`.
+results of handlers depend only on this module, `searches.py`, `fences_and_flags.py`, `rows.py` and
+`reader.py`.
 """
 
 from __future__ import annotations
@@ -19,6 +20,17 @@ from ..layout.table import PostgresTable
 from .expressions import constant
 from .scopes import NOW, Output, Scope, Subject, unpacked
 
+KeySetName = tuple[Subject, frozenset[tuple[bytes, bytes]]]
+"""An index of words, and the ends of the ranges that a search intersects."""
+
+
+class OrderedKeys(NamedTuple):
+    """The first `entries` of a range, up to a `limit`, whose rows are in a key set."""
+
+    key_set: KeySetName
+    limit: int
+    entries: list[bytes]
+
 
 class Facts:
     """The result of a statement.
@@ -30,6 +42,8 @@ class Facts:
     Those entries lack the prefixes.
     `groups` has the matches of a range by their form.
     `totals` has the fold of a range, by its ends, its prefix and its ranking.
+    `key_sets` has the keys of a search, or their number.
+    `ordered` has their first entries in a range, by its ends and its direction.
     `flags` has the type flags of the indexes that are complete and have no pending rows.
     `placement` is the number of a shard's placement, unless a commit may be half visible.
 
@@ -50,6 +64,8 @@ class Facts:
         self.counts: dict[Subject, dict[tuple[bytes, bytes], int]] = defaultdict(dict)
         self.groups: dict[tuple[Subject, str, bytes, bytes], list[tuple[bytes, int]]] = {}
         self.totals: dict[tuple[Subject, bytes, bytes, bytes, Ranking | None], list[Total]] = {}
+        self.key_sets: dict[KeySetName, frozenset[str] | int] = {}
+        self.ordered: dict[tuple[Subject, bytes, bytes, bool], list[OrderedKeys]] = {}
 
 
 class Ranges(NamedTuple):

@@ -15,12 +15,13 @@ from .bounds import Bounds, BoundSlot, Given
 from .facts import RangeFacts, Ranges
 from .given import Call
 from .scopes import Parameters, Scope
+from .searches import SearchFacts
 
 _WHOLE = Access(None)
 _SPARE_ROWS = 8
 _NARROWED_ROWS = 64
 _SEARCHED_ROWS = 20
-"""A statement sends the row of each entry. With more than a page of them, the keys come first."""
+"""Of a search in several ranges, a statement sends the row of each entry if they are so few."""
 
 
 class Keys(NamedTuple):
@@ -94,12 +95,35 @@ class QueryFetch:
                     self._facts(access).size()
                 else:
                     self._facts(access).count(self._ranges(access, clause))
+        elif plan.searches_one_range(routes[0]):
+            yield from self._search(plan, clauses, demand)
         else:
             for access, clause in _accesses(routes[0], clauses):
                 yield self._page(plan, routes[0], access, clause, demand)
             if routes[0].races:
                 for access, clause in _accesses(routes[1], clauses):
                     yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
+
+    def _search(self, plan: Plan, clauses: q.Clauses, demand: Demand) -> Iterator[Keys]:
+        """Fetch what `Execution._search` reads first."""
+        bound, route, order = self._bound, plan.routes[0], plan.search_order
+        ((access, clause),) = _accesses(route, clauses)
+        words = SearchFacts(self._scope, (bound.table, bound.index_of(access)))
+        keys = array, _ = words.key_set(*self._bounds.words(access, clause, self._test))
+        are_items = plan.tests_only_words(route) and not demand.needs_rows
+        if plan.goal in ("count", "exists") and are_items:
+            return
+        if order is None or demand.items is None or not plan.has_one_range(order):
+            most = min(self._most, limits.SEARCH_RARE_ENTRIES)
+            yield Keys(f"case when cardinality({array}) <= {most} then {array} end")
+            return
+        ((access, clause),) = _accesses(order, clauses)
+        limit = self._limit(demand, 0 if are_items else _SPARE_ROWS)
+        entries = SearchFacts(self._scope, (bound.table, bound.index_of(access)))
+        ranges = self._ranges(access, clause)
+        # One more entry shows whether the last row has ties.
+        first = entries.ordered(words, keys, ranges, f"{limit} + 1", order.backwards)
+        yield Keys(f"{first}[:{limit}]", are_items, are_items)
 
     def _ranking(self, demand: Demand) -> RankingSql | None:
         if demand.ranked_by is None or (items := demand.items) is None:

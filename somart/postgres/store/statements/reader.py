@@ -17,7 +17,7 @@ from ..cached.ranges import key_request
 from ..layout.table import PostgresTable
 from ..reads.fetcher import Fetcher
 from ..reads.reader import NodeTable, PostgresReader
-from .facts import Facts
+from .facts import Facts, KeySetName
 from .rows import UNREAD, entry_of
 from .scopes import Subject
 from .tables import FetchedRows
@@ -33,6 +33,10 @@ class _Unfetched(TableEntry):
 
     def __getattr__(self, name: str) -> NoReturn:
         self._reader.abandon()
+
+
+def _key_set_name(table: PostgresTable, wanted: IndexRange) -> KeySetName:
+    return (table, wanted.index), frozenset(item[:2] for item in wanted.item_ranges())
 
 
 class StatementReader(PostgresReader):
@@ -131,6 +135,9 @@ class StatementReader(PostgresReader):
                         yield low, positions[-1] + b"\0", positions
 
     def _stored_keys(self, table: PostgresTable, wanted: KeyRange) -> list[bytes]:
+        if wanted.among is not None:
+            keys = sorted(key for key in wanted.among if self.get(table, key) is not None)
+            return list(map(table.encode_key, keys))
         request = key_request(table, wanted, False, 0)
         return self._positions((table, None), request.low, request.high, wanted.limit, wanted.last)
 
@@ -167,12 +174,32 @@ class StatementReader(PostgresReader):
             self.abandon()
         if wanted.form == "count":
             return IndexPage([(b"", self._count(subject, wanted.low, wanted.high))], flags)
+        if wanted.form == "key_set":
+            keys = self._facts.key_sets.get(_key_set_name(table, wanted))
+            if keys is None or (isinstance(keys, int) and (wanted.limit or keys) >= keys):
+                self.abandon()
+            return IndexPage([(b"", keys)], flags)
+        if wanted.among is not None or wanted.matching is not None:
+            return IndexPage([(entry, None) for entry in self._ordered(table, wanted)], flags)
         if wanted.form == "fold":
             fold = subject, wanted.low, wanted.high, prefix_of(wanted)
             unranked = self._facts.totals.get((*fold, None))
             totals = self._facts.totals.get((*fold, wanted.ranking), unranked)
             return self.abandon() if totals is None else wanted.page(totals, flags)
         return IndexPage(self._matches(subject, wanted), flags)
+
+    def _ordered(self, table: PostgresTable, wanted: IndexRange) -> list[bytes]:
+        """Return the first entries of a range that belong to the keys of a search."""
+        facts, limit = self._facts, wanted.limit or 0
+        place = (table, wanted.index), wanted.low, wanted.high, wanted.backwards
+        for name, most, entries in facts.ordered.get(place, ()):
+            if wanted.matching is None:
+                has_same_keys = facts.key_sets.get(name) == wanted.among
+            else:
+                has_same_keys = name == _key_set_name(table, wanted.matching)
+            if has_same_keys and (0 < limit <= most or len(entries) < most):
+                return entries[: wanted.limit]
+        self.abandon()
 
     def _matches(self, subject: Subject, wanted: IndexRange) -> list[Match]:
         if not wanted.lists_entries:
