@@ -96,7 +96,8 @@ class Service:
             return asyncio.run(_send_at_rate(ports, requests, rate))
         return asyncio.run(_send(ports, requests, clients))
 
-    def _clocks(self):
+    def clocks(self):
+        """Return the CPU clocks of the nodes and of their database sessions, for `used_since`."""
         name, backends = (self._nodes[0].url or "").rpartition("/")[2], {}
         sessions = "select pid from pg_stat_activity where datname = %s"
         for (pid,) in self._admin.execute(sessions, [name]):
@@ -105,15 +106,20 @@ class Service:
         pids = (pid for node in self._nodes for pid in _with_children(node.server.pid))
         return sum(map(cpu_seconds, pids)), backends
 
+    def used_since(self, clocks):
+        """Return the CPU seconds that the nodes and their database have used since a reading."""
+        nodes_before, before = clocks
+        nodes, backends = self.clocks()
+        database = sum(used - before.get(pid, 0) for pid, used in backends.items())
+        return nodes - nodes_before, database
+
     def measure(self, requests, **load):
         """Return the `Turn` of some requests. `load` has the options of `send`."""
-        nodes_before, before = self._clocks()
+        before = self.clocks()
         began = time.monotonic()
         bodies, latencies = zip(*self.send(requests, **load), strict=True)
         seconds = time.monotonic() - began
-        nodes, backends = self._clocks()
-        database = sum(used - before.get(pid, 0) for pid, used in backends.items())
-        return Turn(nodes - nodes_before, database, seconds, [*latencies], [*bodies])
+        return Turn(*self.used_since(before), seconds, [*latencies], [*bodies])
 
 
 def require_agreement(services, requests, comparable):

@@ -105,18 +105,18 @@ class Rig(Target):
     def url_of(self, name):
         return self.dsn.removesuffix("postgres") + name
 
-    def node(self, command, url=None):
+    def node(self, command, url=None, port=None):
         """Start a server that takes its port as the last argument."""
-        name, port = f"node{len(self.servers)}", self.free_port()
+        name, port = f"node{len(self.servers)}", port or self.free_port()
         self.spawn(name, [*command, port], port)
         node = Node(self.servers[-1], url)
         wait_for(lambda: node.call("/__soma/ready"), name, 10 * START_SECONDS)
         return node
 
-    def serve(self, program, url=None, *options):
+    def serve(self, program, url=None, *options, soma=SOMA, port=None):
         """Start Soma, embedded or on a database."""
         storage = ["--database", url] if url else ["--data", self.folder / "data"]
-        return self.node([*SOMA, "serve", program, *storage, *options, "--quiet", "-p"], url)
+        return self.node([*soma, "serve", program, *storage, *options, "--quiet", "-p"], url, port)
 
     def soma(self, *words):
         subprocess.run([*SOMA, *words], cwd=self.folder, check=True, stdout=subprocess.DEVNULL)
@@ -147,8 +147,13 @@ class Rig(Target):
                 with link.cursor().copy(f"copy {table} from stdin") as copy:
                     for row in rows:
                         copy.write_row(row)
-            link.execute("vacuum analyze")
+        self.vacuum(url)
         return url
+
+    def vacuum(self, url):
+        """Remove a database's dead rows and update its statistics, since autovacuum is off."""
+        with psycopg.connect(url, autocommit=True) as link:
+            link.execute("vacuum analyze")
 
 
 @contextmanager
@@ -177,8 +182,7 @@ class Meter:
         self._session_seconds = {}  # it retains closed sessions, so that the sum never falls
         wait_for(self._is_idle, "the indexes to be built", 600)
         if node.url:
-            with psycopg.connect(node.url, autocommit=True) as link:
-                link.execute("vacuum analyze")
+            rig.vacuum(node.url)
             self._admin.execute("select pg_stat_statements_reset()")
             time.sleep(3)
             polls = "select queryid from pg_stat_statements where query !~ %s"
