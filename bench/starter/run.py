@@ -157,12 +157,13 @@ def parse_options():
 
 def main():
     options = parse_options()
+    loads = [options.clients] if options.clients else list(REQUESTS_PER_TURN)
     with running_rig(options.port) as rig:
         contenders = list(start_contenders(rig, options.words))
         for contender in contenders:
             # One client gives the notes the same order in every service.
             contender.service.send(list(contender.workload.loading()), clients=1)
-        for clients in [options.clients] if options.clients else REQUESTS_PER_TURN:
+        for clients in loads:
             for contender in contenders:
                 if contender.url:
                     rig.vacuum(contender.url)
