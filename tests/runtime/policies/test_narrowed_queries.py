@@ -382,8 +382,7 @@ def test_a_page_with_its_total_is_as_cheap_without_words_as_without_a_search(bac
             app = version.app
             await app.invoke("A", "fill", [with_five_matches(0, 100)], caller=SYSTEM)
             assert await rows_read(app, 0, ["", [], 0], CALLERS[1]) == ([100, [0, 1]], 3)
-            rows = 5 if backend.name == "node" else 10  # both queries read a statement's rows
-            assert await rows_read(app, 0, ["rare", [], 0], CALLERS[1]) == ([5, [0, 1]], rows)
+            assert await rows_read(app, 0, ["rare", [], 0], CALLERS[1]) == ([5, [0, 1]], 5)
 
     trio.run(main)
 
