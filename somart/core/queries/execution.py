@@ -238,9 +238,10 @@ class Execution:
 
     async def _open(self, ranges: Ranges) -> Stream:
         plan, route = self._plan, self._routes[0]
-        # In several ranges, a statement sends the rows of a rare word, and gives up on any other.
+        # A statement has the keys of the first route's range. Otherwise it has a rare word's rows.
         is_fetched = self._table.remote and CURRENT.get().is_fetched
-        if route.searches_one_range or (route.searches and not is_fetched):
+        has_keys = route.searches_one_range and not self._is_fallback
+        if has_keys or (route.searches and not is_fetched):
             return await self._search(route, ranges)
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))

@@ -43,6 +43,8 @@ HANDLERS = {
     "ranked": f"{MINE} |> {PAGE}",
     "best_of_newest": f'{MINE} |> {NEWEST} |> take(9) |> text_search(q, "title") |> {PAGE}',
     "filtered": f"{MINE} |> filter(n => n.id % 4 != skip) |> {NEWEST} |> {PAGE}",
+    "first_tied": f'first({MINE} |> sort_by("org", "desc") |> map(n => n.id))',
+    "any_small": f"{MINE} |> any(n => n.size == 3)",
     "twice": f'{MINE} |> text_search("ink", "title") |> len()',
     "merged": f"""let rows = notes.values |> filter(n => contains([1, 2], n.org))
         |> text_search(q, "title")
@@ -306,6 +308,7 @@ def test_the_database_counts_and_pages_many_keys_without_sending_them(backend, m
 def test_one_statement_serves_a_page_and_its_total_for_any_number_of_matches(backend, monkeypatch):
     pages = [*CALLS[:2], CALLS[-1], ("rare the c", 0), ("rare", 0), ("none", 0)]
     calls = list(product(["newest", "oldest"], pages))
+    calls += product(["tied", "first_tied", "any_small", "ranked"], pages[3:])
 
     async def results(app):
         return [await outcome(app, *call) for call in calls]

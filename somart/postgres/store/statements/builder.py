@@ -323,7 +323,7 @@ class StatementBuilder:
             keys += [fetch.scan()] if read.steps is None else fetch.keys(steps, selected, demand)
         is_exact = len(keys) == 1 and keys[0].is_exact
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)
-        is_single = is_exact and count[:2] == (r.CONSTANT, 1)
+        is_single = is_exact and count[:2] == (r.CONSTANT, 1) and not keys[0].has_ties
         return Array(array, bound.declared.key, is_exact, is_single, is_exact and keys[0].is_listed)
 
     def _is_unit(self, operand: Operand) -> bool:

@@ -21,18 +21,20 @@ _WHOLE = Access(None)
 _SPARE_ROWS = 8
 _NARROWED_ROWS = 64
 _SEARCHED_ROWS = 20
-"""Of a search in several ranges, a statement sends the row of each entry if they are so few."""
+"""A statement sends all rows of a search with fewer matches, or in several ranges entries."""
 
 
 class Keys(NamedTuple):
     """An array of keys. If it `is_exact`, it has those of the query's items, in their order.
 
     If it `is_listed` too, it comes from an index, and straight-line code reads it as a `Listing`.
+    If it `has_ties`, the query needs further keys to decide its last item.
     """
 
     array: str
     is_exact: bool = False
     is_listed: bool = False
+    has_ties: bool = False
 
 
 class Demand(NamedTuple):
@@ -121,9 +123,12 @@ class QueryFetch:
         limit = self._limit(demand, 0 if are_items else _SPARE_ROWS)
         entries = SearchFacts(self._scope, (bound.table, bound.index_of(access)))
         ranges = self._ranges(access, clause)
+        # Few matches get all their rows, since any of them may tie with the page's last one.
+        few = f"case when cardinality({array}) < {_SEARCHED_ROWS} then cardinality({array}) end"
+        size = self._scope.bind(f"greatest({few}, {limit})")
         # One more entry shows whether the last row has ties.
-        first = entries.ordered(words, keys, ranges, f"{limit} + 1", order.backwards)
-        yield Keys(f"{first}[:{limit}]", are_items, are_items)
+        first = entries.ordered(words, keys, ranges, f"{size} + 1", order.backwards)
+        yield Keys(f"{first}[:{size}]", are_items, are_items, has_ties=True)
 
     def _ranking(self, demand: Demand) -> RankingSql | None:
         if demand.ranked_by is None or (items := demand.items) is None:
