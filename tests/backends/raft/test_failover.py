@@ -12,6 +12,7 @@ from somart.cluster.node_assembly import raft_config
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
 from somart.core.protocols.wire.cluster_config import ClusterConfig
+from tests.backends.raft.raft_cluster import Cluster
 from tests.backends.raft.service_cluster import World
 
 NAMES = ("a", "b", "c", "d", "e")
@@ -67,3 +68,13 @@ def test_a_split_vote_is_retried_sooner_than_the_election_timeout() -> None:
     assert max(one.election_deadline, other.election_deadline) < world.now + world.raft.election_ms
     world.until(lambda: world.leader() is not None)
     assert max(one.term, other.term) > term
+
+
+@pytest.mark.parametrize("names", ["a", "ab"])
+def test_only_the_only_voter_leads_without_an_election_timeout(names: str) -> None:
+    cluster = Cluster(tuple(names), seed=1)
+    for _ in range(2):
+        cluster.run(cluster.config.election_ms // 2)
+        assert (cluster.leader() is not None) == (names == "a")
+        for name in names:
+            cluster.restart(name)
