@@ -89,6 +89,21 @@ def test_moving_a_table_to_disk_does_not_scan_it_for_its_count(tmp_path: Path) -
         assert app.call("Shelf", "size") == 3_300
 
 
+def test_a_small_table_is_sized_without_a_scan_of_all_tables() -> None:
+    base, statements = apsw.Connection(":memory:"), []
+    base.execute(
+        "CREATE TABLE t1(key PRIMARY KEY); CREATE TABLE soma_counts(tbl, visible, reserved)"
+    )
+
+    def run(_table: Table, sql: str, values: Any) -> list[tuple[Any, ...]]:
+        statements.append(sql)
+        return base.execute(sql, tuple(values)).fetchall()
+
+    rows = SqlRows(Table("C.m", SlotRules()), "t1", SimpleNamespace(select=run), None, None)
+    assert not rows.more_than(0)
+    assert not any("sqlite_master" in sql for sql in statements)
+
+
 def test_cache_eviction_triggers_young_generation_gc(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

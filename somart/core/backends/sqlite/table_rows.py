@@ -109,15 +109,19 @@ class SqlRows:
 
     def _stored_counts(self, name: str, ends: bool) -> tuple[int, int] | None:
         """Return the stored row counts, or None if no triggers have maintained them."""
-        wanted = ["soma_counts", f"soma_added_{name}"]
+        if not self._run("SELECT 1 FROM pragma_table_info('soma_counts') LIMIT 1", ()):
+            return None
+        found = self._run("SELECT visible, reserved FROM soma_counts WHERE tbl = ?", (name,))
+        if not found:  # most tables have none, and `sqlite_master` has no index
+            return None
+        wanted = [f"soma_added_{name}"]
         if ends:  # the index is missing if `ttl` was just added
             wanted.append(f"soma_ends_{name}")
         marks = ", ".join("?" * len(wanted))
         there = f"SELECT count(*) FROM sqlite_master WHERE name IN ({marks})"
         if self._run(there, wanted)[0][0] < len(wanted):
             return None
-        found = self._run("SELECT visible, reserved FROM soma_counts WHERE tbl = ?", (name,))
-        return None if not found else (found[0][0], found[0][1])
+        return found[0][0], found[0][1]
 
     def _count(self) -> tuple[int, int]:
         reserved = self._value(
