@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import cache
+from itertools import chain
 from typing import Any, TypeVar, cast
 
 from . import nodes as n
@@ -46,7 +48,7 @@ def children(node: Node) -> list[Node]:
 
 
 def _last_to_first(node: Node) -> Sequence[Node]:
-    cached: Sequence[Node] | None = getattr(node, "cached_children", None)
+    cached: Sequence[Node] | None = node.cached_children
     if cached is not None:
         return cached
     found: list[Node] = []
@@ -75,12 +77,25 @@ def walk(node: Node, enter: Callable[[Node], bool] | None = None) -> Iterator[No
 
     A node for which `enter` returns false is yielded, but its descendants are skipped.
     """
-    stack = [node]
+    if enter is not None:
+        return _pre_order(node, enter)
+    if node.cached_nodes is None:
+        # Most passes change only some sections of a cell, and the others keep their lists.
+        is_cell = type(node) is n.Cell
+        nodes = chain([node], *map(walk, children(node))) if is_cell else _pre_order(node)
+        object.__setattr__(node, "cached_nodes", tuple(nodes))
+    cached: tuple[Node, ...] = node.cached_nodes
+    return iter(cached)
+
+
+def _pre_order(root: Node, enter: Callable[[Node], bool] | None = None) -> Iterator[Node]:
+    stack = [root]
     while stack:
         top = stack.pop()
         yield top
         if enter is None or enter(top):
-            stack += _last_to_first(top)
+            below = top.cached_children
+            stack += _last_to_first(top) if below is None else below
 
 
 def rewrite(root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ()) -> N:
@@ -118,6 +133,8 @@ def cached_by_class(select: Callable[[Node], R]) -> Callable[[Node], R]:
 
 def bound_names(node: Node) -> tuple[str, ...]:
     """Return the names of the variables that `node` itself declares or assigns."""
+    if not _is_binder(type(node)):
+        return ()
     if isinstance(node, n.Let | n.Assign | n.For | n.Binding):
         return (node.name,)
     if isinstance(node, n.Lambda):
@@ -127,6 +144,12 @@ def bound_names(node: Node) -> tuple[str, ...]:
     if isinstance(node, n.PropertyTest):
         return (node.variable,)
     return tuple(param.name for param in node.params) if isinstance(node, n.Handler) else ()
+
+
+@cache
+def _is_binder(kind: type[Node]) -> bool:
+    statements = n.Let | n.Assign | n.For | n.PropertyTest | n.Handler
+    return issubclass(kind, statements | n.Binding | n.Lambda | n.PrefixPattern)
 
 
 def supplied_names(node: Node) -> Iterator[tuple[str, Node]]:

@@ -6,7 +6,7 @@ Equality ignores spans, so two trees are equal if the programs differ only in la
 from __future__ import annotations
 
 from dataclasses import field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from .base.lazy_dataclass import Frozen
 from .source import NOWHERE, Span
@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 
 class Node(Frozen):
-    __slots__ = ("cached_children",)  # set by `ast_walk`, since each tree is walked many times
+    # `ast_walk` and `program.sections` set these, since each tree is searched many times.
+    cached_children = cached_nodes = cached_sections = cast("Any", None)
 
     span: Span = field(default=NOWHERE, kw_only=True, compare=False, repr=False)
 

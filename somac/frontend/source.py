@@ -57,6 +57,10 @@ class Span:
     def column(self) -> int:
         return self.source.position(self.start)[1]
 
+    def shares_line(self, other: Span) -> bool:
+        """Return whether both start on the same line of the same file."""
+        return self.source is other.source and self.line == other.line
+
 
 _set_source, _set_start, _set_end = (
     getattr(Span, name).__set__ for name in ("source", "start", "end")

@@ -108,7 +108,7 @@ class BatchedReads:
         if policies_at(self.program, operation):
             return True
         if operation.slot is None:
-            if is_unique(operation.node) or _calls_stored_lambda(operation):
+            if is_unique(operation.node) or calls_stored_lambda(operation):
                 return True
             may_read = Effect.STATE | Effect.READ_JOBS | Effect.CANCEL
             return bool(operation.effects & may_read) and not is_named
@@ -122,7 +122,7 @@ class BatchedReads:
     def _may_run_early(self, body: Body, root: n.Node, is_harmless: OperationTest) -> bool:
         """Return whether code ends, and has only operations that pass a test."""
         operations = self._operations(body, root)
-        if operations is not None and any(map(_calls_stored_lambda, operations)):
+        if operations is not None and any(map(calls_stored_lambda, operations)):
             stored = self._stored_operations
             operations = None if stored is None else [*operations, *stored]
         return operations is not None and all(
@@ -139,9 +139,9 @@ class BatchedReads:
         return self.effects.within(body, nodes)
 
     @cached_property
-    def _stored_operations(self) -> list[Operation] | None:
-        """The `_operations` of all lambdas that a variable could hold."""
-        operations: list[Operation] = []
+    def stored_lambdas(self) -> list[tuple[Body, n.Lambda]]:
+        """The lambdas that a variable could hold."""
+        stored: list[tuple[Body, n.Lambda]] = []
         for body in self.graph.bodies:
             nodes = self.resolution.nodes(body)
             direct = {
@@ -151,10 +151,17 @@ class BatchedReads:
                 for arg in call.args
             }
             direct.update(id(c) for x in nodes if isinstance(x, n.Each) for c in children(x))
-            for stored in (x for x in nodes if isinstance(x, n.Lambda) and id(x) not in direct):
-                if (own := self._operations(body, stored)) is None:
-                    return None
-                operations += own
+            stored += ((body, x) for x in nodes if isinstance(x, n.Lambda) and id(x) not in direct)
+        return stored
+
+    @cached_property
+    def _stored_operations(self) -> list[Operation] | None:
+        """The `_operations` of all `stored_lambdas`."""
+        operations: list[Operation] = []
+        for body, function in self.stored_lambdas:
+            if (own := self._operations(body, function)) is None:
+                return None
+            operations += own
         return operations
 
     def key_slice(self, body: Body, part: n.For | n.Lambda | None = None) -> KeySlice:
@@ -175,7 +182,7 @@ class BatchedReads:
         return any(step.node is read and step.operation for step in steps)
 
 
-def _calls_stored_lambda(operation: Operation) -> bool:
+def calls_stored_lambda(operation: Operation) -> bool:
     if operation.effects is not Effect.INDIRECT_CALL:
         return False
     return not (operation.name == "map" and isinstance(operation.args[0], n.Str))  # builds a Map

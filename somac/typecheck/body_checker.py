@@ -166,7 +166,9 @@ class BodyChecker:
             self._depth -= 1
         if self._has.sound_inference and not kind.dynamic and kind.kind != "Unit":
             is_checked = kind.absence and not self.context.body.is_test
-            kind = (kind.optional() if is_checked else kind)._replace(declared=True)
+            kind = kind.optional() if is_checked else kind
+            if not kind.declared:
+                kind = kind._replace(declared=True)
         if (kind.cause or kind.absence is Absence.CHECKED) and isinstance(node, _PATHS):
             kind = self._narrowed(node, kind)
         if self._sequential is not None:

@@ -52,6 +52,7 @@ class Declarations:
         self.program = program
         self.has = program.has
         self._formats = formatted_types(program)
+        self._types: dict[int, tuple[Type, n.TypeRef]] = {}  # the reference reserves its id
         self._sums = {info.type_name for info in program.variants.values()}
         self._has_decimals = has_decimals(program)
         self.layouts = Layouts(program)
@@ -144,6 +145,11 @@ class Declarations:
         """Return the type that `ref` names. A name that is no type is documentation: `Any`."""
         if ref is None:
             return t.ANY
+        if id(ref) not in self._types:
+            self._types[id(ref)] = self._type(ref), ref
+        return self._types[id(ref)][0]
+
+    def _type(self, ref: n.TypeRef) -> Type:
         if ref.variable and self.has_variables:
             found = Type("Variable", ref.variable, declared=True)
         elif ref.body is not None:

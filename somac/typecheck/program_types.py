@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from functools import cached_property
 
@@ -12,6 +12,7 @@ from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ..frontend.program import Program, per_program
 from ..resolve.access.tenants import tenant_of
 from ..resolve.code.bodies import Body
+from ..resolve.code.callgraph import call_graph
 from ..resolve.code.jobs import job_calls
 from ..resolve.code.name_resolution import resolve
 from . import model as t
@@ -43,6 +44,16 @@ def infer(program: Program) -> ProgramTypes:
     return ProgramTypes(program)
 
 
+@per_program
+def infer_workflows(sequential: Program) -> ProgramTypes:
+    """Return the types of the workflows in a sequential reading, and of the code that they need."""
+    graph = call_graph(sequential)
+    roots = [body for body in graph.bodies if isinstance(body.handler, n.Workflow)]
+    # A workflow may be a callback, and then gets the result of its job.
+    roots += (job.callee for job in job_calls(sequential) if job.callee and job.done)
+    return ProgramTypes(sequential, only={id(body.root) for body in graph.reachable(roots)})
+
+
 def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
     seen = set()
     for mismatch in mismatches:
@@ -56,9 +67,11 @@ class ProgramTypes:
     """The type of each expression, and the `mismatches` body by body.
 
     `[native]` handlers have a type system of their own, so only their signatures are used.
+    `only` limits the check to the bodies with these roots, and must include their callees.
     """
 
-    def __init__(self, program: Program, infers: bool = True) -> None:
+    def __init__(self, program: Program, infers: bool = True, only: set[int] | None = None) -> None:
+        self._only = only
         self.signatures = Signatures(program, infers)
         self.declarations = self.signatures.declarations
         self.facts = NodeFacts()
@@ -67,12 +80,13 @@ class ProgramTypes:
         self._untested: set[int] = set()
         self._sequential = None
         if program.sequential is not None:
-            reading = infer(program.sequential)
+            reading = infer_workflows(program.sequential)
             self._sequential = SequentialTypes(resolve(program.sequential), reading.facts)
         # Tests come last, because a stub needs the result of a handler that its test never calls.
         for group in sorted(self.signatures.graph.components(), key=lambda one: one[0].is_test):
-            self._check_group([body for body in group if not body.native])
-        for body in self.signatures.graph.bodies:
+            if self._covers(group[0]):
+                self._check_group([body for body in group if not body.native])
+        for body in filter(self._covers, self.signatures.graph.bodies):
             if body.kind in ENTITY_BODIES and program.has.typed_keys:
                 self._check_with_typed_id(body)
             if (context := self._contexts.pop(id(body.root), None)) is not None:
@@ -85,6 +99,9 @@ class ProgramTypes:
                 self._found += self._callback(job.callee, job.failed, t.MAP)
         if program.sequential is not None:
             self._found += (x for x in reading.mismatches if program.is_in_workflow(x.span))
+
+    def _covers(self, body: Body) -> bool:
+        return self._only is None or id(body.root) in self._only
 
     def _sequential_types(self, body: Body) -> SequentialTypes | None:
         return self._sequential if self.declarations.program.is_generated(body.name) else None
@@ -163,7 +180,7 @@ class ProgramTypes:
         """The type errors. Those that edition 2027 did not find are INFERRED before 2028."""
         if self.declarations.has.sound_inference or not self._found:
             return self._found
-        known = ProgramTypes(self.declarations.program, infers=False)._found
+        known = ProgramTypes(self.declarations.program, infers=False, only=self._only)._found
         spans = {one.span for one in known}
         return known + [one._replace(kind=INFERRED) for one in self._found if one.span not in spans]
 
@@ -188,6 +205,16 @@ class ProgramTypes:
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
         return self.declarations.has.enforced_types and not (self.facts.too_deep or self._found)
+
+    def decisions(self) -> list[Mapping[int, object]]:
+        """Return all that later phases can learn about a node besides its type, by its id."""
+        tables: list[Mapping[int, object]] = []
+        for name, table in vars(self.facts).items():
+            if name == "traps":
+                tables.append({node: list(by_code) for node, by_code in table.items()})
+            elif name not in ("types", "variables", "expected"):  # for workflows and warnings
+                tables.append(table if isinstance(table, dict) else dict.fromkeys(table))
+        return [*tables, dict.fromkeys(self._untested), self.signatures.layouts]
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""

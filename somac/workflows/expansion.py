@@ -9,7 +9,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, sections
 from ..frontend.source import Span
 from ..resolve.code.name_resolution import resolve
-from ..typecheck import infer
+from ..typecheck.program_types import infer_workflows
 from .conditions import check_conditions
 from .control_flow import head_of
 from .encryption import stored_secret
@@ -36,7 +36,7 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
         for flow, read in zip(*(sections(x, n.Workflow) for x in (cell, reading)), strict=True):
             try:
                 _reject(problems_of(resolution, cell, flow))
-                types = infer(sequential)
+                types = infer_workflows(sequential)
                 (body,) = (x for x in types.signatures.graph.bodies if x.handler is read)
                 check_conditions(sequential, body, flow)
                 layout = Layout(resolution, cell, flow, StoredVariables(types, body))

@@ -12,7 +12,7 @@ from somart.core.model.program_spec import STATES
 from somart.core.model.query import Comparison
 
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program
 from ...plan.conditions import conjuncts
 from ...plan.pipelines import pipelines_of
 from ...resolve.annotations.scale_settings import is_shared, is_shared_slot
@@ -34,8 +34,16 @@ def affinity_of(program: Program, body: Body) -> dict[str, str] | None:
     found = program.analyses.get(_Analysis)
     if not isinstance(found, _Analysis):
         found = program.analyses[_Analysis] = _Analysis(program)
+    found.analyze(body)
     keys = {} if id(body.root) in found.unmovable else found.keys[id(body.root)]
     return {slot: _path(key) for slot, key in keys.items()} or None
+
+
+@per_program
+def has_links(program: Program) -> bool:
+    """Return whether a node may have subscribed to another program, which then gets its events."""
+    effects = effects_of(program)
+    return bool(effects.in_bodies(effects.graph.bodies, Effect.SUBSCRIBE))
 
 
 def _leading(key: Term) -> Term:
@@ -55,16 +63,22 @@ def _path(key: Term) -> str:
 
 
 class _Analysis:
-    """The `keys` of all bodies, by slot, and the bodies that depend on their node."""
+    """The `keys` of the analyzed bodies, by slot, and the bodies that depend on their node."""
 
     def __init__(self, program: Program) -> None:
         self._program = program
         self._effects = effects = effects_of(program)
-        has_links = effects.in_bodies(effects.graph.bodies, Effect.SUBSCRIBE)
-        self._local = _UNMOVABLE | (Effect.EMIT if has_links else Effect.NONE)
+        self._local = _UNMOVABLE | (Effect.EMIT if has_links(program) else Effect.NONE)
         self.keys: dict[int, dict[str, Term]] = {}
         self.unmovable: set[int] = set()
-        for component in effects.graph.components():
+        self._components = effects.graph.components()
+        self._pending = {id(x.root): at for at, some in enumerate(self._components) for x in some}
+
+    def analyze(self, start: Body) -> None:
+        """Analyze a body and all that it may call, callees first."""
+        effects, reached = self._effects, self._effects.graph.reachable([start])
+        numbers = {self._pending.pop(id(x.root)) for x in reached if id(x.root) in self._pending}
+        for component in map(self._components.__getitem__, sorted(numbers)):
             callees = (id(one.root) for body in component for one in effects.graph.callees(body))
             is_local = any(map(self._is_local, effects.in_bodies(component)))
             if is_local or not self.unmovable.isdisjoint(callees):

@@ -1,124 +1,93 @@
-"""Frozen dataclasses that are cheap to define.
+"""Frozen dataclasses that are cheap to define and to test for.
 
 `@dataclass` compiles several methods for each class, which for all AST node classes takes longer
 than checking a program. Here one base class provides generic methods, and a constructor is compiled
-only for a class that gets many instances. `dataclasses.fields` and `replace` work as usual.
+for the first instance. `dataclasses.fields` and `replace` work as usual.
+
+The classes have no slots, which would need a metaclass. That triples the time of a failing
+`isinstance` or class pattern, the commonest operation of the compiler.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import MISSING, Field, FrozenInstanceError, field, make_dataclass
-from itertools import count
-from typing import Any, dataclass_transform
+from functools import cache
+from typing import Any, ClassVar, dataclass_transform
 
-Setter = Callable[[Any, Any], None]
-
-_MANY = 500
-"""The number of generic constructor calls that cost as much as compiling a constructor."""
+from somart.core.base.generated_modules import generated_function
 
 
 class _LazyFields:
     """A descriptor that computes `__dataclass_fields__` on first access."""
 
-    def __get__(self, _instance: object, owner: FrozenType) -> dict[str, Field[Any]]:
-        known = owner.made_fields
-        if known is None:
-            known = owner.made_fields = _as_dataclass(owner).__dataclass_fields__
-        return known
+    def __get__(self, _instance: object, owner: type[Frozen]) -> dict[str, Field[Any]]:
+        return _dataclass_fields(owner)
 
 
-def _as_dataclass(cls: FrozenType) -> Any:
-    """Return a frozen dataclass with the same fields, whose constructor also works for `cls`."""
+@cache
+def _dataclass_fields(cls: type[Frozen]) -> dict[str, Field[Any]]:
     shape = [(name, kind, cls.defaults[name]) for name, kind in cls.kinds.items()]
-    return make_dataclass(cls.__name__, shape, frozen=True, eq=False, repr=False)
+    without_methods: dict[str, Any] = dict.fromkeys(("init", "eq", "repr"), False)
+    made: Any = make_dataclass(cls.__name__, shape, namespace={"__doc__": "."}, **without_methods)
+    fields: dict[str, Field[Any]] = made.__dataclass_fields__
+    return fields
+
+
+def _constructor(cls: type[Frozen]) -> Callable[..., None]:
+    """Compile the `__init__` of a class."""
+    defaults = {name: one.default for name, one in cls.defaults.items()}
+    names = {f"_default_{name}": x for name, x in defaults.items() if x is not MISSING}
+    keywords = [name for name in cls.kinds if name not in cls.positional]
+    params = ["self", *cls.positional, *(["*", *keywords] if keywords else [])]
+    listed = ", ".join(f"{x}=_default_{x}" if f"_default_{x}" in names else x for x in params)
+    body = "".join(f"\n    _set(self, {name!r}, {name})" for name in cls.kinds) or " pass"
+    names["_set"] = object.__setattr__
+    constructor = generated_function(f"def __init__({listed}):{body}", "__init__", names)
+    constructor.__qualname__ = f"{cls.__qualname__}.__init__"  # for errors about its arguments
+    return constructor
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-class FrozenType(type):
-    """The metaclass of frozen classes.
+class Frozen(metaclass=type):  # noqa: UP050 (or mypy takes the classes to be unhashable)
+    """The base of frozen classes. Instances are equal if their class and fields are equal.
 
     `kinds` maps each field to its annotation, inherited fields first. It and the other tables are
     meant for this module and for AST traversal.
     """
 
-    kinds: dict[str, str]
-    defaults: dict[str, Field[Any]]
-    compared: tuple[str, ...]
-    in_repr: tuple[str, ...]
-    made_fields: dict[str, Field[Any]] | None
-    positional: tuple[str, ...]  # the fields that are not keyword-only
-    setters: tuple[Setter, ...]
-    instances: Iterator[int]  # counts calls of the generic constructor
-
-    def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> FrozenType:
-        own: dict[str, str] = namespace.get("__annotations__", {})
-        if taken := FrozenType.__annotations__.keys() & (own.keys() | namespace.keys()):
-            raise TypeError(f"{name} cannot have members of these names: {', '.join(taken)}")
-        given = {key: namespace.pop(key, MISSING) for key in own}
-        kinds: dict[str, str] = {}
-        defaults: dict[str, Field[Any]] = {}
-        for base in bases:
-            if isinstance(base, FrozenType):
-                kinds |= base.kinds
-                defaults |= base.defaults
-        kinds |= own
-        for key, value in given.items():
-            defaults[key] = value if isinstance(value, Field) else field(default=value)
-        namespace["__slots__"] = (*own, *namespace.get("__slots__", ()))
-        namespace["__match_args__"] = tuple(k for k in kinds if defaults[k].kw_only is not True)
-        cls = super().__new__(mcs, name, bases, namespace)
-        cls.kinds, cls.defaults = kinds, defaults
-        cls.compared = tuple(key for key in cls.kinds if cls.defaults[key].compare)
-        cls.in_repr = tuple(key for key in cls.kinds if cls.defaults[key].repr)
-        cls.made_fields, cls.instances = None, count(1)
-        plain: tuple[str, ...] = namespace["__match_args__"]
-        cls.positional = plain
-        cls.setters = tuple([getattr(cls, key).__set__ for key in plain])
-        if plain and next(iter(kinds)) == "span" and len(plain) <= len(_QUICK):
-            span: Setter = cls.span.__set__  # type: ignore[attr-defined]
-            cls.__init__ = _QUICK[len(plain) - 1](span, *cls.setters)  # type: ignore[misc]
-        elif bases and "__init__" not in namespace:  # a base's may be specific to its fields
-            cls.__init__ = Frozen.__init__  # type: ignore[misc]
-        return cls
-
-
-class Frozen(metaclass=FrozenType):
-    """The base of frozen classes. Instances are equal if their class and fields are equal."""
+    kinds: ClassVar[dict[str, str]] = {}
+    defaults: ClassVar[dict[str, Field[Any]]] = {}
+    compared: ClassVar[tuple[str, ...]] = ()
+    in_repr: ClassVar[tuple[str, ...]] = ()
+    positional: ClassVar[tuple[str, ...]] = ()  # the fields that are not keyword-only
 
     __dataclass_fields__ = _LazyFields()
 
-    def __init__(self, *args: Any, **given: Any) -> None:
-        """Set the fields from positional and keyword arguments."""
-        cls = self.__class__
-        for setter, value in zip(cls.setters, args, strict=False):
-            setter(self, value)
-        self._set_others(len(args), given)
-        if next(cls.instances) == _MANY and cls.__init__ is Frozen.__init__:
-            cls.__init__ = _as_dataclass(cls).__init__  # type: ignore[method-assign]
+    def __init_subclass__(cls) -> None:
+        own = dict(cls.__annotations__)
+        if taken := Frozen.__annotations__.keys() & (own.keys() | vars(cls).keys()):
+            raise TypeError(
+                f"{cls.__name__} cannot have members of these names: {', '.join(taken)}"
+            )
+        cls.kinds, cls.defaults = cls.kinds | own, dict(cls.defaults)
+        for name in own:
+            value = vars(cls).get(name, MISSING)
+            cls.defaults[name] = value if isinstance(value, Field) else field(default=value)
+            if value is not MISSING:
+                delattr(cls, name)
+        cls.compared = tuple(name for name, one in cls.defaults.items() if one.compare)
+        cls.in_repr = tuple(name for name, one in cls.defaults.items() if one.repr)
+        cls.positional = tuple(
+            name for name, one in cls.defaults.items() if one.kw_only is not True
+        )
 
-    def _set_others(self, number: int, given: dict[str, Any]) -> None:
-        """Set the fields after the first `number` positional ones from `given` or their defaults.
+        def construct_first(self: Frozen, /, *args: Any, **keywords: Any) -> None:
+            constructor = cls.__init__ = _constructor(cls)  # type: ignore[method-assign]
+            constructor(self, *args, **keywords)
 
-        Raise `TypeError` if an argument is missing or unexpected.
-        """
-        cls = self.__class__
-        if number > len(cls.setters):
-            raise TypeError(f"{cls.__name__}() got {number} arguments: too many")
-        for name in cls.kinds:
-            if name in cls.positional[:number]:
-                continue
-            value = given.pop(name, cls.defaults[name].default)
-            if value is MISSING:
-                raise TypeError(f"{cls.__name__}() is missing the argument {name!r}")
-            getattr(cls, name).__set__(self, value)
-        if given:
-            raise TypeError(f"{cls.__name__}() got unexpected arguments: {', '.join(given)}")
-
-    def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
-        """Restore the fields of an instance that another process has sent."""
-        for name, value in state[1].items():
-            object.__setattr__(self, name, value)
+        cls.__init__ = construct_first  # type: ignore[assignment]
+        cls.__match_args__ = cls.positional  # type: ignore[misc, attr-defined]
 
     def __setattr__(self, name: str, value: object) -> None:
         raise FrozenInstanceError(f"cannot assign to field {name!r}")
@@ -141,60 +110,3 @@ class Frozen(metaclass=FrozenType):
     def __repr__(self) -> str:
         shown = [f"{name}={getattr(self, name)!r}" for name in self.__class__.in_repr]
         return f"{self.__class__.__qualname__}({', '.join(shown)})"
-
-
-# Fast constructors for nodes with up to three fields besides the span, for calls as the parser
-# makes them: positional fields and `span` by keyword. Other calls use the generic constructor.
-
-
-def _with_one(span_: Setter, first: Setter) -> Setter:
-    def __init__(self: Any, a: Any = MISSING, /, *, span: Any = MISSING, **given: Any) -> None:
-        if a is MISSING or span is MISSING or given:
-            return _generic_init(self, (a,), span, given)
-        first(self, a)
-        return span_(self, span)
-
-    return __init__
-
-
-def _with_two(span_: Setter, first: Setter, second: Setter) -> Setter:
-    def __init__(
-        self: Any, a: Any = MISSING, b: Any = MISSING, /, *, span: Any = MISSING, **given: Any
-    ) -> None:
-        if b is MISSING or span is MISSING or given:
-            return _generic_init(self, (a, b), span, given)
-        first(self, a)
-        second(self, b)
-        return span_(self, span)
-
-    return __init__
-
-
-def _with_three(span_: Setter, first: Setter, second: Setter, third: Setter) -> Setter:
-    def __init__(
-        self: Any,
-        a: Any = MISSING,
-        b: Any = MISSING,
-        c: Any = MISSING,
-        /,
-        *,
-        span: Any = MISSING,
-        **given: Any,
-    ) -> None:
-        if c is MISSING or span is MISSING or given:
-            return _generic_init(self, (a, b, c), span, given)
-        first(self, a)
-        second(self, b)
-        third(self, c)
-        return span_(self, span)
-
-    return __init__
-
-
-def _generic_init(self: Any, args: tuple[Any, ...], span: Any, given: dict[str, Any]) -> None:
-    if span is not MISSING:
-        given["span"] = span
-    Frozen.__init__(self, *[a for a in args if a is not MISSING], **given)
-
-
-_QUICK = (_with_one, _with_two, _with_three)

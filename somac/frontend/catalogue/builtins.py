@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from enum import Enum, Flag
+from functools import cache
 from typing import Any, get_args
 
 from somart.core.base.editions import Behaviours
@@ -84,6 +85,11 @@ class Effect(Flag):
     CHANGES = TRANSACTIONAL | IRREVOCABLE | WRITE_STREAM
     REPEATABLE = READ_SLOT | READ_STATE | CLOCK | ENVIRONMENT
     """The reads that a filter may make if the compiler is to repeat or skip it."""
+
+    # Every pass combines effects, and the methods of `Flag` take a microsecond each.
+    __hash__ = object.__hash__
+    __and__ = cache(Flag.__and__)
+    __or__ = cache(Flag.__or__)
 
 
 class Items(Enum):

@@ -99,8 +99,8 @@ class _CellRewriter:
         nodes = list(walk(section))
         self.variables = {}
         for node in nodes:
-            start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
             for name in bound_names(node):
+                start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
                 self.variables[name] = min(start, self.variables.get(name, start))
         self.native = isinstance(section, n.Handler) and "native" in section.annotations
         is_eval = isinstance(section, n.Handler) and section.name == EVAL_HANDLER

@@ -114,6 +114,10 @@ class CallGraph:
 
     def components(self) -> list[list[Body]]:
         """Return the groups of mutually recursive bodies, callees first."""
+        return self._components
+
+    @cached_property
+    def _components(self) -> list[list[Body]]:
         bodies = self.bodies
         number = {root: at for at, root in enumerate(self._by_root)}
         successors = [[number[id(one.root)] for one in self.callees(body)] for body in bodies]

@@ -101,6 +101,12 @@ class ProgramEffects:
         keys = cascades_from(self.resolution.program, operation.slot[1])
         return [operation._replace(args=(), slot=(one.cell, one.slot)) for one in keys]
 
+    def owner(self, operation: Operation) -> n.Cell | None:
+        """Return the cell of the slot or the state machine that an operation uses, if any."""
+        if operation.effects & Effect.STATE:
+            return self.resolution.machine_cell(operation.body.cell)
+        return operation.slot[0] if operation.slot else None
+
     def in_bodies(self, bodies: Iterable[Body], wanted: Effect = Effect.ANY) -> list[Operation]:
         """Return the operations with a `wanted` effect in `bodies`, without their callees."""
         return [one for body in bodies for one in self.own(body, wanted)]

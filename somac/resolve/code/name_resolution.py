@@ -95,6 +95,7 @@ class Resolution:
             for child in interior.cells
         }
         self._machine_owners = [c for c in program.live for _ in sections(c, n.Machine)]
+        self._targets: dict[int, tuple[Target, n.Node, n.Call]] = {}  # the call reserves its id
         self._scopes: dict[int, Scopes] = {}
         self._written: dict[int, tuple[n.Node, ...]] = {}
         self._running: dict[int, tuple[n.Node, ...]] = {}
@@ -197,8 +198,12 @@ class Resolution:
 
     def call(self, body: Body, call: n.Call) -> Target:
         """Resolve a call."""
-        var = self.scopes(body).var(call)
-        return LocalCall(var) if var is not None else self.function(body, call)
+        known = self._targets.get(id(call))
+        if known is None or known[1] is not body.root:  # bodies may share a node
+            var = self.scopes(body).var(call)
+            target = LocalCall(var) if var is not None else self.function(body, call)
+            known = self._targets[id(call)] = target, body.root, call
+        return known[0]
 
     def builtin(self, body: Body, node: n.Node) -> Builtin | None:
         """Return the builtin that `node` calls, or None if it is no call of one."""

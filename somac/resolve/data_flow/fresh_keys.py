@@ -23,6 +23,7 @@ Fresh = frozenset[str]
 Scope = dict[str, Fresh]
 
 _NO, _YES = Fresh(), Fresh([""])
+_RELEVANT = Effect.NEXT_ID | Effect.WRITE_SLOT
 _CONVERSIONS = ("to_string", "str")
 
 
@@ -49,6 +50,8 @@ class _FreshKeys:
                 self._call(body, ())
 
     def _call(self, body: Body, args: tuple[Fresh, ...]) -> Fresh:
+        if not (any(args) or self._effects.summary(body) & _RELEVANT):
+            return _NO
         call = id(body.root), args if any(args) else ()
         if call not in self._results:
             self._results[call] = _NO  # for a recursive call
@@ -66,9 +69,8 @@ class _FreshKeys:
         for node in searched:
             if isinstance(node, n.Let) and bound[node.name] == 1:
                 scope[node.name] = self._value(body, scope, node.value)
-        for node in nodes:
-            for edge in self._graph.edges_at(body, node):
-                self._call(edge.callee, tuple(self._value(body, scope, arg) for arg in edge.args))
+        for edge in self._graph.steps(body):
+            self._call(edge.callee, tuple(self._value(body, scope, arg) for arg in edge.args))
         for write in self._effects.own(body, Effect.WRITE_SLOT):
             for key in write.args[:1]:
                 seen = self.keys[id(key)]

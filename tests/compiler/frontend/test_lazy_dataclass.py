@@ -20,13 +20,14 @@ def test_equality_and_hash_ignore_spans() -> None:
     assert repr(here) == "Call(name='f', args=(Int(value=1),), audience=(), piped=False)"
 
 
-def test_instances_are_frozen_and_use_slots() -> None:
+def test_instances_are_frozen() -> None:
     node = n.Int(1)
     with pytest.raises(dataclasses.FrozenInstanceError):
         node.value = 2  # type: ignore[misc]
     with pytest.raises(dataclasses.FrozenInstanceError):
         del node.value
-    assert not hasattr(node, "__dict__")
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        node.other = 2  # type: ignore[attr-defined]
 
 
 def test_dataclass_tools_work() -> None:
