@@ -32,7 +32,7 @@ from .frontend.linking.module_names import needs_unique_names, with_unique_names
 from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.source import Source, Span
-from .input_files import Digests
+from .input_files import Digests, installed_inputs
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 
@@ -213,6 +213,8 @@ class _Loader:
                 self.fail(use.span, *failure.args)
                 continue
             self.depend_on(with_file_of_same_name(path))
+            if home.library != root.library:  # Python's search path may have found it
+                self.inputs.update(installed_inputs([home.library]))
             files = sources_in(path) if os.path.isdir(path) else [path]
             for file in files:
                 targets.append((file, home, use.span))

@@ -12,9 +12,9 @@ from somart.core.base.source_digests import sources_in
 
 from ...input_files import changed_paths
 from ...load import LoadResult
-from ...resolve.code.python_modules import own_files
+from ...resolve.code.python_modules import module_paths, own_files
 
-POLL_SECONDS = 0.5
+POLL_SECONDS = 0.2
 _MISSING, _FOLDER, _OUTDATED = 0, -1, -2  # in place of a modification time
 
 
@@ -25,7 +25,7 @@ class FileWatcher:
         """Watch the inputs of a load. A change that was saved during the load counts too."""
         self._paths = list(map(Path, loaded.inputs))
         if loaded.program is not None:
-            self._paths += own_files(loaded.program)
+            self._paths += (*own_files(loaded.program), *module_paths(loaded.program))
         self._times = self._read()
         self._times.update((Path(path), _OUTDATED) for path in changed_paths(loaded.inputs))
 

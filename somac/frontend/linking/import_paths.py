@@ -6,10 +6,10 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from importlib.util import find_spec
 from pathlib import Path
 from typing import NamedTuple
 
+from ...input_files import package_folders
 from .. import nodes as n
 from ..editions import MANIFEST, manifest_in
 from ..syntax.printer import is_name, quoted
@@ -113,12 +113,8 @@ def _library(name: str, root: Root) -> Path | None:
     match manifest_in(root.folder, b"dependencies"):
         case {"dependencies": {**declared}} if path := dependency_path(declared.get(name)):
             return root.folder / path
-    with suppress(ImportError, ValueError):
-        spec = find_spec(name)  # runs none of the package's code
-        for location in (spec and spec.submodule_search_locations) or ():
-            if any(Path(location).rglob("*.cell")):
-                return Path(location)
-    return None
+    folders = map(Path, package_folders(name))
+    return next((folder for folder in folders if any(folder.rglob("*.cell"))), None)
 
 
 def dependency_path(entry: object) -> str | None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import ast
-import sys
 from collections.abc import Iterator
-from importlib.machinery import PathFinder
 from pathlib import Path
-from typing import NamedTuple
+
+from somart.core.base.source_digests import digest_of
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, handlers_of, python_of
+from ...input_files import Digests, FoundModule, find_installed, installed_inputs
 
 FILE_STREAMS = "file_streams"
 """The annotation that passes the `content` of every `File` as a stream."""
@@ -32,35 +32,37 @@ def folder_of(program: Program) -> Path:
     return Path(program.source.path).resolve().parent
 
 
+def _candidates(folder: Path, name: str) -> tuple[Path, Path]:
+    base = folder.joinpath(*name.split("."))
+    return base / "__init__.py", base.with_name(f"{base.name}.py")
+
+
 def own_file(folder: Path, name: str) -> Path | None:
     """Return the file of the module `name` in `folder`, or None if it is not there."""
-    base = folder.joinpath(*name.split("."))
-    files = (base / "__init__.py", base.with_name(f"{base.name}.py"))
-    return next((file for file in files if file.is_file()), None)
-
-
-class FoundModule(NamedTuple):
-    """A located module. `file` is None if it has no Python source, as with a C extension."""
-
-    file: Path | None
+    return next((file for file in _candidates(folder, name) if file.is_file()), None)
 
 
 def find_module(folder: Path, name: str) -> FoundModule | None:
     """Find a module of the program, or else an installed one, without importing its parents."""
     own = own_file(folder, name)
-    if own is not None or name in sys.builtin_module_names:
-        return FoundModule(own)
-    if name.partition(".")[0] in sys.stdlib_module_names and name in sys.modules:
-        name = sys.modules[name].__name__  # `os.path` is an alias
-    path: list[str] | None = None
-    spec = None
-    for end in range(1, name.count(".") + 2):
-        spec = PathFinder.find_spec(".".join(name.split(".")[:end]), path)
-        if spec is None:
-            return None
-        path = list(spec.submodule_search_locations or ())
-    readable = spec is not None and spec.origin is not None and spec.origin.endswith(".py")
-    return FoundModule(Path(spec.origin) if spec is not None and spec.origin and readable else None)
+    return find_installed(name) if own is None else FoundModule(own)
+
+
+def _module_names(program: Program) -> set[str]:
+    names = {call.module for _, call in python_calls(program)}
+    return {name for name in names if all(map(str.isidentifier, name.split(".")))}
+
+
+def module_paths(program: Program) -> list[Path]:
+    """Return the paths at which the modules of the handlers may be, whether or not they exist."""
+    names = sorted(_module_names(program))
+    return [file for name in names for file in _candidates(folder_of(program), name)]
+
+
+def python_inputs(program: Program) -> Digests:
+    """Return the digests of all that the check of the Python handlers reads."""
+    own = {str(file): digest_of(file) for file in module_paths(program)}
+    return own | installed_inputs(_module_names(program))
 
 
 def takes_attempt(program: Program, call: n.Node) -> bool:
