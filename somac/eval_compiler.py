@@ -7,6 +7,7 @@ the code returns early. The request is JSON on stdin, and the response JSON on s
 
 from __future__ import annotations
 
+import gc
 import json
 import re
 import sys
@@ -15,7 +16,8 @@ from dataclasses import replace
 from typing import Any
 
 from .check.effects.workflows import foreign_transitions
-from .codegen import generate
+from .cli.pipeline.module_cache import cached_parser
+from .codegen.generate import generate_cell
 from .frontend import nodes as n
 from .frontend.ast_walk import rewrite, walk
 from .frontend.catalogue.builtins import EVAL_HANDLER as HANDLER
@@ -27,11 +29,10 @@ from .frontend.linking.desugar import desugar
 from .frontend.linking.file_links import imports_from
 from .frontend.linking.module_names import with_unique_names
 from .frontend.parser import parse
-from .frontend.program import LIVE_KINDS, Program, sections, slots_of
+from .frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
 from .frontend.source import Source
 from .frontend.syntax.shorthands import without_patterns
 from .load import type_constant
-from .manifest import Manifest
 from .resolve.code.bodies import Body, handler_bodies
 from .resolve.code.call_syntax import calls
 from .resolve.code.effects import effects_of
@@ -69,12 +70,18 @@ def compile_code(request: dict[str, Any]) -> dict[str, Any]:
         raise Rejected(f"line {node.site.line - 1}: {problem}")
     warnings = dict.fromkeys(_ambiguous_calls(program, body, request["cell"]))
     program = _with_delegated_calls(program, body)
+    (top,) = (x for x in program.cells if _has_code(x))
     try:
-        generated = generate(program, Manifest(), runtime=request["runtime"], split=False)
+        (module,), files = generate_cell(program, top, request["runtime"])
     except CompileError as error:
         raise Rejected(str(error)) from None
-    (module,) = (x for x in generated.modules if f'\n    @handler("{HANDLER}"' in x.text)
-    return {"python": module.text, "files": generated.data_files, "warnings": "\n".join(warnings)}
+    return {"python": module.text, "files": files, "warnings": "\n".join(warnings)}
+
+
+def _has_code(cell: n.Cell) -> bool:
+    """Return whether a cell, or one in its interior, has the new handler."""
+    children = (child for interior in sections(cell, n.Interior) for child in interior.cells)
+    return HANDLER in handlers_of(cell) or any(map(_has_code, children))
 
 
 def _ambiguous_calls(program: Program, body: Body, wanted_cell: str) -> Iterator[str]:
@@ -173,7 +180,8 @@ def _running_program(
     Also return the modules and the handler, with the names that the running program has.
     """
     sources = tuple(Source(path, text) for path, text in request["sources"].items())
-    modules = [parse(source, edition=request["edition"]).module for source in sources]
+    with cached_parser("soma eval") as parser:
+        modules = [parser(source, edition=request["edition"]).module for source in sources]
     parsed = [module for module in modules if module is not None]
     if not parsed or len(parsed) < len(modules):
         raise Rejected("the compiler cannot read the node's sources: rebuild its package")
@@ -272,6 +280,7 @@ def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Nod
 
 
 if __name__ == "__main__":
+    gc.disable()  # the process is short, and nearly all of its objects survive
     try:
         response = compile_code(json.load(sys.stdin))
     except Rejected as rejection:

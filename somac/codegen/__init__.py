@@ -9,7 +9,8 @@ Reading order, from the lowest layer up:
 5. `descriptions/`: describes parameters, responses, policies and storage to the runtime.
 6. `lowering/`: lowers statements and expressions.
 7. `cells/`: builds the classes and modules of a cell.
-8. `generate` and `package`: whole programs, in memory or as a package.
+8. `reuse/`: finds the cells whose code an edit cannot have changed.
+9. `generate` and `package`: whole programs, in memory or as a package.
 """
 
 from __future__ import annotations

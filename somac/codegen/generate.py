@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
 from ..check.http.exposure import exposure_diagnostics
+from ..frontend import nodes as n
 from ..frontend.base.lazy_dataclass import Frozen
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -30,7 +32,7 @@ from .analysis.effect_analysis import EffectAnalysis
 from .analysis.reserved_keys import slots_with_any_key, slots_without_reserved_keys
 from .analysis.straight_line import StraightLineCode
 from .analysis.type_inference import TypeInference
-from .cells.cell_modules import CellModules, GeneratedModule, file_name
+from .cells.cell_modules import CellFiles, CellModules, GeneratedModule, file_name
 from .descriptions.api_comments import api_comments
 from .descriptions.parameter_facts import setting_facts
 from .descriptions.response_types import ResponseAnalysis
@@ -40,6 +42,9 @@ from .naming.routines import Routines
 from .python.parameters import ParameterWriter
 from .python.python_types import MODULE, is_plain_type
 from .python.templates import render
+
+if TYPE_CHECKING:
+    from .reuse.cell_cache import CellCache
 
 _SCHEMA = "_schema.json"
 
@@ -61,28 +66,28 @@ class GeneratedProgram(Frozen):
 
 
 def generate(
-    program: Program, manifest: Manifest, *, runtime: str = "._somart", split: bool = True
+    program: Program,
+    manifest: Manifest,
+    *,
+    runtime: str = "._somart",
+    cache: CellCache | None = None,
 ) -> GeneratedProgram:
     """Generate the Python modules of a program that was loaded without errors.
 
-    Without `split`, a cell has no private module, so that `soma eval` can run its module alone.
+    A `cache` must always be used with the same `runtime`.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
     if "rules" in manifest.verify:
         from ..verify.data_rules import with_rules  # most runs never load the verifier
 
         program = with_rules(program, manifest)[0]
-    routines = Routines(program)
-    effects = EffectAnalysis(routines)
-    kinds = TypeInference(routines, effects, validated=manifest.serve.types != "loose")
-    parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
-    analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
-    listed = slots_without_reserved_keys(program, manifest)
-    any_key = slots_with_any_key(program, listed)
-    context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
-    cells = [CellModules(x, context(), runtime) for x in program.cells if not is_plain_type(x)]
-    modules = [module for cell in cells for module in cell.render(split)]
-    data_files = {name: text for cell in cells for name, text in cell.data_files.items()}
+    new_context = _contexts(program, manifest)
+    context = new_context()
+    routines, parameters, responses = context.routines, context.parameters, context.responses
+    cells = [CellModules(x, new_context(), runtime) for x in program.cells if not is_plain_type(x)]
+    files = cache.files_of(cells) if cache else [cell.generate(split=True) for cell in cells]
+    modules = [module for cell in files for module in cell.modules]
+    data_files = {name: text for cell in files for name, text in cell.data.items()}
     data_files[_SCHEMA] = json.dumps({**declared_types(program), "storage": storage_facts(program)})
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(file_name(program.source), runtime)
@@ -97,6 +102,23 @@ def generate(
     return GeneratedProgram(
         manifest.package.name, tuple(modules), program.sources, runtime, client, data_files
     )
+
+
+def generate_cell(program: Program, cell: n.Cell, runtime: str) -> CellFiles:
+    """Generate one top-level cell as a single module, which `soma eval` can run alone."""
+    return CellModules(cell, _contexts(program, Manifest())(), runtime).generate(split=False)
+
+
+def _contexts(program: Program, manifest: Manifest) -> Callable[[], ModuleContext]:
+    """Analyze a program, and return a function that makes the context of each module."""
+    routines = Routines(program)
+    effects = EffectAnalysis(routines)
+    kinds = TypeInference(routines, effects, validated=manifest.serve.types != "loose")
+    parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
+    analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
+    listed = slots_without_reserved_keys(program, manifest)
+    any_key = slots_with_any_key(program, listed)
+    return partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
 
 
 def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING
 
 from ..compiled_program import CompiledModules
+from ..frontend.source import Source
 from .generate import GeneratedProgram
 
 if TYPE_CHECKING:
@@ -18,16 +20,17 @@ def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:
 
 def modules_of(generated: GeneratedProgram) -> CompiledModules:
     """Return the modules, line tables and sources of a generated program as plain data."""
+
+    @cache  # many lines have one location
+    def located(source: Source, offset: int) -> tuple[str, int, int]:
+        return source.path, *source.position(offset)
+
     lines = {
-        module.filename: [
-            (line, span.source.path, span.line, span.column) for line, span in module.lines
-        ]
+        module.filename: [(line, *located(x.source, x.start)) for line, x in module.lines]
         for module in generated.modules
     }
     stages = {
-        module.filename: [
-            (*extent, span.source.path, span.line, span.column) for extent, span in module.stages
-        ]
+        module.filename: [(*extent, *located(x.source, x.start)) for extent, x in module.stages]
         for module in generated.modules
     }
     texts = {module.filename: module.text for module in generated.modules}

@@ -52,6 +52,7 @@ class Code:
         self.types = infer(program)
         self._summaries: dict[int, Effect] = {}
         self._replaced: dict[int, set[tuple[str, str]]] = {}
+        self._spread: dict[int, list[tuple[str, str]]] = {}
 
     def source(self, body: Body, node: n.Node) -> Source | None:
         """Return the slot whose rows `node` lists, if it does."""
@@ -136,7 +137,12 @@ class Code:
         """
         if id(body.root) not in self._replaced:
             bodies = self.graph.reachable(self.graph.reaching([body]))
-            self._replaced[id(body.root)] = {x for other in bodies for x in self._spreads(other)}
+            for other in bodies:
+                if id(other.root) not in self._spread:
+                    self._spread[id(other.root)] = list(self._spreads(other))
+            self._replaced[id(body.root)] = {
+                x for one in bodies for x in self._spread[id(one.root)]
+            }
         return self._replaced[id(body.root)]
 
     def _spreads(self, body: Body) -> Iterator[tuple[str, str]]:

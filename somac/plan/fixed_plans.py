@@ -13,8 +13,8 @@ from ..resolve.code.name_resolution import FoundSlot
 from ..typecheck.rules.orders import DIRECTIONS
 from .columns import Term, inlined_terms
 from .conditions import parts_of
+from .isolated_cells import plans_for
 from .pipelines import Instance, Run
-from .program_plans import plans_of
 from .stages import Stage
 
 _ONE = n.Int(1)
@@ -41,12 +41,13 @@ def fixed_plan(program: Program, instance: Instance, run: Run) -> FixedPlan | No
     stages = [stage for _, stage in pipeline.stages]
     if (
         run.pipelines[1:]
+        or pipeline.source is None
         or run.last
         or node is not pipeline.read
         or not all(map(_is_fixed, stages))
     ):
         return None
-    plans = plans_of(program)
+    plans = plans_for(program, pipeline.source.slot[0])
     case = next((case for case in plans.cases(run) if not case.is_restricted), None)
     if not (case and stages and case.source.part in ("values", "keys")):
         return None

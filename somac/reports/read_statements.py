@@ -45,10 +45,10 @@ def statement_verdicts(program: Program) -> Iterator[StatementVerdict]:
     from ..codegen import straight_line_code  # `soma check` does not load the code generator
 
     code = straight_line_code(program)
-    for routine, plan in code.plans.items():
-        assert routine.handler is not None
-        if id(routine.source.root) in tenant_code(program):
+    for routine in code.routines:
+        if not (plan := code.plan(routine)) or id(routine.source.root) in tenant_code(program):
             continue
+        assert routine.handler is not None
         reason, obstacle = (plan, "") if isinstance(plan, str) else ("", code.obstacle(routine))
         name = f"{routine.cell.name}.{routine.name}"
         yield StatementVerdict(routine.handler.span, name, reason, obstacle, has_shards(program))

@@ -78,7 +78,8 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
     """Check the queries of each body, and the cost of each handler."""
     program, internal = context.program, internal_handlers(context.program)
     for body in call_graph(program).bodies:
-        yield from _late_conditions(program, body)
+        if context.warns:
+            yield from _late_conditions(program, body)
         yield from _sort_keys(program, body)
         if body.handler is None or not body.is_entry:
             continue

@@ -42,6 +42,11 @@ class CheckedTypes:
         names = {call.name for routine in routines for call in calls(routine.nodes)}
         self._provable = {INT, FLOAT, BOOL, LIST} | (set() if "markup" in names else {STRING})
 
+    @property
+    def assumptions(self) -> tuple[bool, bool, set[str]]:
+        """All that these types depend on in the rest of the program."""
+        return self._validated, self._enforced, self._provable
+
     def trusts(self, routine: Routine) -> bool:
         """Return whether a routine's values have their checked types."""
         return self._enforced and routine.cell.kind != "test" and not routine.native

@@ -7,7 +7,7 @@ analysis is a fixpoint over the call graph. Each result covers a whole subtree, 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -69,19 +69,18 @@ class EffectAnalysis:
         self.lambdas = NOTHING  # the combined effect of all lambdas that are used as values
         self._known: dict[int, RoutineEffect] = {}
         self._file_reads = file_uses(routines.program).waiting_reads
-        self._runs: dict[int, list[Run]] = {}
-        for instance in routines.instances:
-            for node, run in instance.runs.items():
-                self._runs.setdefault(node, []).append(run)
+        callees_first = [
+            routines.of(x.root) for group in routines.graph.components() for x in group
+        ]
         changed = True
         while changed:
             self._known.clear()
-            changed = self._round()
+            changed = self._round(callees_first)
         self._known.clear()
 
-    def _round(self) -> bool:
+    def _round(self, routines: Iterable[Routine]) -> bool:
         changed = False
-        for routine in self.routines:
+        for routine in routines:
             effect = self.of(routine, routine.body)
             if effect != effect_of(routine):
                 routine.is_async, routine.writes, routine.outside, routine.changes = effect
@@ -120,12 +119,24 @@ class EffectAnalysis:
         """Return the effect of evaluating the subtree at `node`."""
         found = self._known.get(id(node))
         if found is None:
-            nodes = list(walk(node, routine.scopes.runs))
-            found = self._known[id(node)] = union(self.single(routine, inner) for inner in nodes)
-            runs = (run for inner in nodes for run in self._runs.get(id(inner), ()))
-            if self._runs and not found.waits and any(map(self.query_waits, runs)):
+            nodes = self._nodes(routine, node)
+            acting = [self.single(routine, inner) for inner in nodes if type(inner) in _ACTING]
+            found = self._known[id(node)] = union(acting)
+            if not found.waits and any(map(self.query_waits, self._runs(routine, nodes))):
                 found = self._known[id(node)] = found._replace(waits=True)
         return found
+
+    def _nodes(self, routine: Routine, root: n.Node) -> tuple[n.Node, ...]:
+        if root is routine.body:
+            return self.routines.resolution.nodes(routine.source)
+        return tuple(walk(root, routine.scopes.runs))
+
+    def _runs(self, routine: Routine, nodes: Sequence[n.Node]) -> Iterator[Run]:
+        """Yield the queries that are run at some nodes, in a routine or in any copy of it."""
+        original = pipelines_of(self.routines.program).of(routine.source)
+        for instance in (original, *self.routines.copies_of(routine)):
+            if instance.runs:
+                yield from filter(None, map(instance.runs.get, map(id, nodes)))
 
     def query_waits(self, run: Run) -> bool:
         """Return whether running a query may wait, for its slot or for one of its lambdas."""

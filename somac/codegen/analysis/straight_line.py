@@ -6,6 +6,7 @@ Straight-line code is a second method that never waits, and reads from a
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from functools import cached_property
 
@@ -17,7 +18,7 @@ from ...plan.pipelines import Instance, pipelines_of
 from ...plan.read_plans import read_plan
 from ...plan.read_tracing import READING
 from ...resolve.access.policies import policies_at
-from ...resolve.code.bodies import Body, handler_bodies
+from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall
 from ...typecheck.uses.file_uses import file_uses
 from ..naming.routines import Routine, Routines
@@ -35,32 +36,44 @@ class StraightLineCode:
     """The read plans of a program. The effects of its `routines` must have been analyzed."""
 
     def __init__(self, routines: Routines) -> None:
-        self._routines, self._program = routines, routines.program
+        self.routines, self._program = routines, routines.program
         self._code = pipelines_of(routines.program).code
+        self._plans: dict[Routine, Terms | str] = {}
+        self._starts: dict[Routine, bool] = {}
+        self._live = set(map(id, self._program.live))
 
-    @cached_property
-    def plans(self) -> dict[Routine, Terms | str]:
-        """The plan of each handler that clients can call and that reads the database, or why it
-        has none.
+    def plan(self, routine: Routine) -> Terms | str:
+        """Return the plan of a handler, or why it has none.
+
+        That is "" unless clients can call it and it reads the database.
         """
-        bodies = (body for cell in self._program.live for body in handler_bodies(cell))
-        outer = (body for body in bodies if id(body.root) not in self._routines.inner)
-        plans = ((body, read_plan(self._program, body)) for body in outer if body.handler)
-        return {self._routines.of(body.root): plan for body, plan in plans if plan}
+        if routine not in self._plans:
+            is_outer = (
+                id(routine.cell) in self._live and id(routine.body) not in self.routines.inner
+            )
+            has_plan = is_outer and routine.handler is not None
+            self._plans[routine] = read_plan(self._program, routine.source) if has_plan else ""
+        return self._plans[routine]
 
-    @cached_property
-    def handlers(self) -> set[Routine]:
-        """The handlers whose calls start in straight-line code."""
-        planned = (routine for routine, plan in self.plans.items() if not isinstance(plan, str))
-        return {routine for routine in planned if routine.is_async and not self.obstacle(routine)}
+    def starts(self, routine: Routine) -> bool:
+        """Return whether the calls of a handler start in straight-line code."""
+        if routine not in self._starts:
+            is_planned = routine.is_async and not isinstance(self.plan(routine), str)
+            self._starts[routine] = is_planned and not self.obstacle(routine)
+        return self._starts[routine]
 
-    @cached_property
-    def instances(self) -> set[Instance]:
-        """The handlers, helpers and policies that have straight-line code, and their copies."""
-        reached = {helper for handler in self.handlers for helper in self._reached(handler)}
-        originals = (pipelines_of(self._program).of(routine.source) for routine in reached)
-        instances = (instance for original in originals for instance in original.with_copies())
-        return {x for x in instances if self._routines.of(x.body.root).is_async}
+    def instances_of(self, routine: Routine) -> list[Instance]:
+        """Return those of a routine's original and its copies that have straight-line code."""
+        original = pipelines_of(self._program).of(routine.source)
+        instances = (original, *self.routines.copies_of(routine)) if routine.is_async else ()
+        origins = {x: self.routines.origins.get(x, routine) for x in instances}
+        return [x for x, origin in origins.items() if any(map(self.starts, self.users(origin)))]
+
+    def users(self, routine: Routine) -> list[Routine]:
+        """Return a routine, and those whose straight-line code would need its own."""
+        graph = self._code.graph
+        bodies = graph.reachable([routine.source], lambda x: self._predecessors[id(x.root)])
+        return [self.routines.of(body.root) for body in bodies]
 
     def obstacle(self, handler: Routine) -> str:
         """Return why a handler with a read plan has no straight-line code, or ""."""
@@ -77,16 +90,24 @@ class StraightLineCode:
         return ""
 
     def _reached(self, handler: Routine) -> list[Routine]:
-        def successors(body: Body) -> Iterator[Body]:
-            yield from self._code.graph.callees(body)
-            for read in self._code.effects.own(body, READING):
-                yield from (policy.body for policy in policies_at(self._program, read))
+        bodies = self._code.graph.reachable([handler.source], self._successors)
+        return [self.routines.of(body.root) for body in bodies]
 
-        bodies = self._code.graph.reachable([handler.source], successors)
-        return [self._routines.of(body.root) for body in bodies]
+    def _successors(self, body: Body) -> Iterator[Body]:
+        yield from self._code.graph.callees(body)
+        for read in self._code.effects.own(body, READING):
+            yield from (policy.body for policy in policies_at(self._program, read))
+
+    @cached_property
+    def _predecessors(self) -> defaultdict[int, list[Body]]:
+        predecessors = defaultdict(list)
+        for body in self._code.graph.bodies:
+            for successor in self._successors(body):
+                predecessors[id(successor.root)].append(body)
+        return predecessors
 
     def _waiting_builtins(self, routine: Routine) -> Iterator[str]:
         for call in (node for node in routine.nodes if isinstance(node, n.Call)):
-            target = self._routines.call(routine, call)
+            target = self.routines.call(routine, call)
             if isinstance(target, BuiltinCall) and target.builtin.convention == "async":
                 yield call.name

@@ -114,12 +114,17 @@ class TypeInference:
 
     def _solve(self, routines: Iterable[Routine], visit: Callable[[Routine], None]) -> None:
         """Visit the routines until no type changes."""
-        self._changed = True
-        while self._changed:
-            self._changed = False
+        unstable = set(routines)
+        while unstable:
             self._known.clear()
-            for routine in routines:
+            for routine in filter(unstable.__contains__, routines):
+                self._changed, before = False, routine.result
                 visit(routine)
+                if not self._changed:
+                    unstable.remove(routine)
+                if not same(routine.result, before):
+                    edges = self.routines.graph.callers(routine.source)
+                    unstable.update(self.routines.of(edge.caller.root) for edge in edges)
         self._known.clear()
 
     # --- variables and results ---

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from itertools import count
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, count
 from typing import NamedTuple
 
 from somart.core.model.program_spec import STRAIGHT_METHOD
@@ -24,8 +24,8 @@ from ...frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ...frontend.program import Program, handlers_of, per_program, python_of, sections
 from ...frontend.source import Span
 from ...frontend.syntax.printer import expr_text, params_text
+from ...plan.isolated_cells import plans_for
 from ...plan.pipelines import Instance
-from ...plan.program_plans import plans_of
 from ...plan.read_tracing import EARLY_BUILTINS
 from ...resolve.annotations.access_control import enforced_access, names_of
 from ...resolve.annotations.rate_limits import rate_limits_of
@@ -43,6 +43,7 @@ from ...resolve.annotations.scale_settings import is_shared, scale_of, shards_of
 from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.annotations.unique_fields import can_enforce_unique, unique_fields
 from ...resolve.annotations.wire_options import parameter_sources
+from ...resolve.code.bodies import handler_bodies
 from ...resolve.code.jobs import batched_jobs, is_outside, is_unique
 from ...resolve.data_flow.state_exits import jobs_by_state, timeout_identity
 from ...resolve.stored.runtime_types import runtime_type
@@ -54,7 +55,7 @@ from ...workflows.encryption import job_protection
 from ..analysis.proved_results import ResultProofs
 from ..descriptions.migrations import Migration, drops_workflow, migrations_of
 from ..descriptions.parameter_facts import declared_param
-from ..descriptions.policies import runs_as
+from ..descriptions.policies import policy_specs, runs_as
 from ..descriptions.row_bounds import may_read_much, row_bound
 from ..lowering import (
     SNAPSHOT,
@@ -69,7 +70,7 @@ from ..python.literals import value_of
 from ..python.py_expr import RETURN, PyExpr
 from ..python.unused_variables import mark_unused
 from .native_handlers import NativeHandler, NativeLowering
-from .rules import RuleLowering
+from .rules import RuleLowering, spec_text
 from .scenario_lowering import ScenarioLowering
 
 _DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")
@@ -199,20 +200,22 @@ class CellClass(NamedTuple):
     runtime: list[RuntimeEntry] | None
     migrations: list[Migration] | None
     workflows: list[str]  # the expression of each `WorkflowSpec`
-    slots: list[Slot]
     machines: list[StateMachine]
-    invariants: list[Invariant]
-    rules: RuleLowering
-    handlers: list[Handler]
-    copies: list[Method]  # of the helpers that take or return a query
-    straight_line: list[tuple[Span, Method]]
-    timers: list[Timer]
-    continuations: dict[str, tuple[Loop, Method]]  # by digest
-    transition_hooks: list[TransitionHook]
-    tests: list[Assertion | PropertyTest | BlockTest]
-    scenario_helpers: list[tuple[Span, Method]]
-    key_methods: dict[str, Method]
-    queries: list[QueryMethod]
+    policies: list[str]  # the expression of each `PolicySpec`
+    # The others need the plans of the queries, or are lowered code.
+    slots: Sequence[Slot] = ()
+    invariants: Sequence[Invariant] = ()
+    rules: RuleLowering | None = None
+    handlers: Sequence[Handler] = ()
+    copies: Sequence[Method] = ()  # of the helpers that take or return a query
+    straight_line: Sequence[tuple[Span, Method]] = ()
+    timers: Sequence[Timer] = ()
+    continuations: Mapping[str, tuple[Loop, Method]] = {}  # by digest
+    transition_hooks: Sequence[TransitionHook] = ()
+    tests: Sequence[Assertion | PropertyTest | BlockTest] = ()
+    scenario_helpers: Sequence[tuple[Span, Method]] = ()
+    key_methods: Mapping[str, Method] = {}
+    queries: Sequence[QueryMethod] = ()
 
     @property
     def base_name(self) -> str:
@@ -239,7 +242,7 @@ class CellClass(NamedTuple):
             "Prop": any(declaration.properties for declaration in declarations)
             or any(drop.properties for drop in drops),
             "Calendar": any(timer.calendar for timer in self.timers),
-            "Value": any(methods) or self.rules.methods or self.scenario_helpers,
+            "Value": any(methods) or (self.rules and self.rules.methods) or self.scenario_helpers,
             "invariant": self.invariants,
             "handler": self.handlers,
         }
@@ -252,12 +255,15 @@ class CellClass(NamedTuple):
 
 
 class CellLowering:
-    """Lowers one cell to a `CellClass`. Its interior cells are classes of their own."""
+    """Lowers one cell to a `CellClass`. Its interior cells are classes of their own.
+
+    `declarations` is that class without its slots and its code, which take far longer.
+    """
 
     def __init__(self, module: ModuleContext, cell: n.Cell) -> None:
         self._module = module
         self._routines = module.routines
-        self._cell = cell
+        self.cell = cell
         self._names = module.routines.names.of(cell)
         self._stored = stored_names(module.routines.program)
         self._continuations: dict[str, tuple[Loop, Method]] = {}
@@ -265,9 +271,10 @@ class CellLowering:
         self._result_proofs = ResultProofs(module.routines, module.kinds.checked)
         key = "Value" if self._routines.has_tuple_keys else "str"
         self._invariant_params = ("_slot_len: int", "_slot_name: str", f"_key: {key}")
+        self.declarations = self._declare()
 
-    def lower(self) -> CellClass:
-        cell = self._cell
+    def _declare(self) -> CellClass:
+        cell = self.cell
         children = [child for section in sections(cell, n.Interior) for child in section.cells]
         declarations = [one for face in sections(cell, n.Face) for one in face.declarations]
         enqueuing = list(self._laters())
@@ -289,14 +296,20 @@ class CellLowering:
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),
-            shareable=is_shared(self._routines.program, self._cell),
+            shareable=is_shared(self._routines.program, self.cell),
             is_local=is_local(cell),
             unshared=unshared_parts(self._routines.program, cell),
             runtime=self._runtime_entries(),
             migrations=migrations_of(self._routines, cell, self._module.plans),
             workflows=_workflow_specs(self._routines.program, cell),
-            slots=list(self._slots()),
             machines=list(self._machines()),
+            policies=[spec_text(self._module, x) for x in policy_specs(self._routines, cell)],
+        )
+
+    def lower(self) -> CellClass:
+        cell = self.cell
+        return self.declarations._replace(
+            slots=list(self._slots()),
             invariants=list(self._invariants()),
             rules=RuleLowering(self._module, cell, self._invariant_params),
             handlers=[
@@ -319,46 +332,46 @@ class CellLowering:
 
     def _laters(self) -> Iterator[n.Later]:
         """Yield the cell's `later`s, and those of handlers that have left their jobs here."""
-        path, stored = self._stored.path(self._cell), self._stored
+        path, stored = self._stored.path(self.cell), self._stored
         moved = [
             handler
             for cell, handler in _renamed_handlers(self._routines.program)
             if stored.home(cell, handler) == path
         ]
-        for root in (self._cell, *moved):
+        for root in (self.cell, *moved):
             yield from (node for node in walk(root, _in_cell) if isinstance(node, n.Later))
 
     def _former_cells(self) -> list[str]:
-        homes = {self._stored.home(self._cell, one) for one in handlers_of(self._cell).values()}
+        homes = {self._stored.home(self.cell, one) for one in handlers_of(self.cell).values()}
         return sorted(homes - self._stored.cells.keys())
 
     def _former(self, member: n.Slot | n.Machine | n.Handler) -> str | None:
-        return None if member.was is None else self._stored.of(self._cell, member)
+        return None if member.was is None else self._stored.of(self.cell, member)
 
     def _scale(self) -> dict[str, object] | None:
-        scale = scale_of(self._cell)
+        scale = scale_of(self.cell)
         if scale is None:
             return None
         strings = ("shard", "consistency", "memory", "disk")
         found = {key: str(value) if key in strings else value for key, value in scale.items()}
-        shards = shards_of(self._cell)
+        shards = shards_of(self.cell)
         return {**found, **({"shards": shards} if shards[1:] else {})}
 
     def _runtime_entries(self) -> list[RuntimeEntry] | None:
-        found = sections(self._cell, n.Runtime)
-        bare = any(not section.cells for section in sections(self._cell, n.Interior))
+        found = sections(self.cell, n.Runtime)
+        bare = any(not section.cells for section in sections(self.cell, n.Interior))
         if not found and not bare:  # an interior without cells also makes `run` print the state
             return None
         return [entry for s in found for node in s.entries if (entry := _runtime_entry(node))]
 
     def _slots(self) -> Iterator[Slot]:
-        declared = [slot for memory in sections(self._cell, n.Memory) for slot in memory.slots]
+        declared = [slot for memory in sections(self.cell, n.Memory) for slot in memory.slots]
         last = {slot.name: slot for slot in declared}  # the last declaration of a name counts
         for slot in declared:
             if last[slot.name] is slot:
-                program, shared = self._routines.program, self._routines.shares(self._cell, slot)
+                program, shared = self._routines.program, self._routines.shares(self.cell, slot)
                 implied = [(name,) for name in slot_annotations(program, slot).implied]
-                enforced = scale_of(self._cell) is None or can_enforce_unique(self._cell, shared)
+                enforced = scale_of(self.cell) is None or can_enforce_unique(self.cell, shared)
                 unique = unique_fields(program, slot) if enforced else ()
                 yield Slot(
                     slot.span,
@@ -380,15 +393,15 @@ class CellLowering:
             "any_key": slot.name in self._module.any_key,
             "unique": unique,
         }
-        plans, declared = plans_of(program), (self._cell, slot)
-        name = f"{self._cell.name}.{slot.name}"
+        plans, declared = plans_for(program, self.cell), (self.cell, slot)
+        name = f"{self.cell.name}.{slot.name}"
         indexes = plans.layout(declared).indexes
         return self._module.plans.layout(name, layout, indexes, plans.packaged(declared))
 
     def _machines(self) -> Iterator[StateMachine]:
         numbers = count(1)
         seen: set[str] = set()
-        for machine in sections(self._cell, n.Machine):
+        for machine in sections(self.cell, n.Machine):
             transitions = [
                 Transition(
                     edge.source,
@@ -407,11 +420,11 @@ class CellLowering:
                     machine.initial,
                     transitions,
                     [*map(_property, machine.properties)],
-                    shared=is_shared(self._routines.program, self._cell),
+                    shared=is_shared(self._routines.program, self.cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
                     any_id=self._routines.program.has.ordinary_keys,
-                    awaited=jobs_by_state(self._routines.program, self._cell, machine),
+                    awaited=jobs_by_state(self._routines.program, self.cell, machine),
                 )
 
     # --- methods ---
@@ -474,7 +487,7 @@ class CellLowering:
 
     def _copies(self) -> Iterator[Method]:
         for copy, name in self._routines.copies.items():
-            if copy.body.cell is self._cell:
+            if copy.body.cell is self.cell:
                 routine = self._routines.of(copy.body.root)
                 params = self._module.parameters.of(routine, self._module.use)
                 lines = self._body(routine, routine.body.span, copy=copy)
@@ -483,11 +496,8 @@ class CellLowering:
     def _straight_line(self) -> Iterator[tuple[Span, Method]]:
         """Yield the straight-line code of handlers, helpers and policies, and of their copies."""
         module, routines = self._module, self._routines
-        for instance in routines.instances:
-            if instance.body.cell is not self._cell:
-                continue
-            if instance not in module.straight_line.instances:
-                continue
+        own = (routines.of(body.root) for body in handler_bodies(self.cell))
+        for instance in chain.from_iterable(map(module.straight_line.instances_of, own)):
             routine = routines.of(instance.body.root)
             assert routine.handler is not None
             copy = instance if instance in routines.copies else None
@@ -511,11 +521,11 @@ class CellLowering:
             "status": status_of(handler),
             "embed": route and EMBED in handler.annotations,
             "form": route and FORM in handler.annotations,
-            "tag": route and tag_of(self._cell, handler),
+            "tag": route and tag_of(self.cell, handler),
             "max_body": route and max_body_of(handler),
             "effects": has_effects(handler),
             "rate_limits": tuple(
-                map(tuple, rate_limits_of(self._routines.program, self._cell, handler))
+                map(tuple, rate_limits_of(self._routines.program, self.cell, handler))
             ),
             "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if is_inferred else self._result_type(routine),
@@ -555,7 +565,7 @@ class CellLowering:
             "layout": infer(program).signatures.layouts.get(id(handler.body)),
             "read_plan": (read_plan := self._read_plan(routine)),
             "grows": read_plan and may_read_much(program, routine.source),
-            "straight_line": (is_straight := routine in self._module.straight_line.handlers),
+            "straight_line": (is_straight := self._module.straight_line.starts(routine)),
             "proved_result": is_straight and self._result_proofs.is_proved(routine),
             "row_bound": row_bound(program, routine.source),
         }
@@ -569,18 +579,18 @@ class CellLowering:
 
     def _read_plan(self, routine: Routine) -> tuple[PyExpr, dict[str, PyExpr]] | None:
         """Return the `HandlerInfo.read_plan` of a handler that can be called from outside."""
-        if isinstance(terms := self._module.straight_line.plans.get(routine, ""), str):
+        if isinstance(terms := self._module.straight_line.plan(routine), str):
             return None
         called = {term.detail for term in terms if term.op == CALL}
         names = sorted(called & {*EARLY_BUILTINS, SEARCH_OPERAND})
         builtins = {name: PyExpr(f"{self._module.use('std')}.{name}") for name in names}
-        decoder = self._module.plans.read_plan(f"{self._cell.name}.{routine.name}", terms)
+        decoder = self._module.plans.read_plan(f"{self.cell.name}.{routine.name}", terms)
         return PyExpr(decoder), builtins
 
     def _invariants(self) -> Iterator[Invariant]:
         numbers = count(1)
         params = self._invariant_params
-        for memory in sections(self._cell, n.Memory):
+        for memory in sections(self.cell, n.Memory):
             slots = [slot.name for slot in memory.slots]
             if not slots:
                 continue  # no write can violate its invariants
@@ -604,7 +614,7 @@ class CellLowering:
     def _timers(self) -> Iterator[Timer]:
         """Yield timers in source order, which is also the order of those due at the same time."""
         numbers = {"every": count(1), "after": count(1)}
-        for timer in self._cell.sections:
+        for timer in self.cell.sections:
             if isinstance(timer, n.Every):
                 keyword, calendar, state = "every", timer.calendar, None
             elif isinstance(timer, n.After):
@@ -621,7 +631,7 @@ class CellLowering:
 
     def _transition_hooks(self) -> Iterator[TransitionHook]:
         params = ("_from: str", "_to: str", "_id: str")
-        edges = (edge for one in sections(self._cell, n.Machine) for edge in one.transitions)
+        edges = (edge for one in sections(self.cell, n.Machine) for edge in one.transitions)
         for number, edge in enumerate(edges, 1):
             for keyword, body in (("guard", edge.guard), ("effect", edge.effect)):
                 if body is not None:
@@ -634,7 +644,7 @@ class CellLowering:
     def _tests(self) -> Iterator[Assertion | PropertyTest | BlockTest]:
         """Yield the tests in source order, in which they are reported."""
         assertions, properties = count(1), count(1)
-        for number, section in enumerate(self._cell.sections, 1):
+        for number, section in enumerate(self.cell.sections, 1):
             if isinstance(section, n.Test):
                 method = self._scenario_method(f"_test_{number}", section)
                 yield BlockTest(section.span, section.name, method)
@@ -648,7 +658,7 @@ class CellLowering:
 
     def _scenario_helpers(self) -> Iterator[tuple[Span, Method]]:
         parameters = self._module.parameters
-        for helper in sections(self._cell, n.ScenarioHelper):
+        for helper in sections(self.cell, n.ScenarioHelper):
             routine = self._routines.of(helper.body)
             self._module.annotations.update(parameters.annotations(routine).values())
             params = parameters.of(routine, self._module.use)

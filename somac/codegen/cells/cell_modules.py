@@ -13,6 +13,7 @@ import ast
 import re
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.base.lazy_dataclass import Frozen
@@ -73,20 +74,31 @@ class _Classes:
         return {node.id for node in ast.walk(ast.parse(self.text)) if isinstance(node, ast.Name)}
 
 
+class CellFiles(NamedTuple):
+    """What is generated for a top-level cell. `data` has the JSON files, by name."""
+
+    modules: list[GeneratedModule]
+    data: dict[str, str]
+
+
 class CellModules:
-    """Lowers a top-level cell and its interior cells."""
+    """Lowers a top-level cell and its interior cells. Until `generate`, they are only declared."""
 
     def __init__(self, cell: n.Cell, context: ModuleContext, runtime: str) -> None:
-        self._cell, self._context, self._runtime = cell, context, runtime
-        self._classes = [CellLowering(context, inner).lower() for inner in _cells_postorder(cell)]
+        self.cell, self.context, self._runtime = cell, context, runtime
+        self.lowerings = [CellLowering(context, inner) for inner in _cells_postorder(cell)]
         self._name = context.routines.names.of(cell).module
-        plans = context.plans.text()
-        self.data_files = {f"_{self._name}_plans.json": plans} if plans else {}
 
-    def render(self, split: bool) -> list[GeneratedModule]:
-        """Return the private module and then the cell's, or one module with both."""
+    def generate(self, split: bool) -> CellFiles:
+        """Lower the code, and return the files. Without `split`, there is no private module."""
+        self._classes = [lowering.lower() for lowering in self.lowerings]
+        plans = self.context.plans.text()
+        self._data = {f"_{self._name}_plans.json": plans} if plans else {}
+        return CellFiles(self._modules(split), self._data)
+
+    def _modules(self, split: bool) -> list[GeneratedModule]:
         bases, cells = self._rendered("cell_base.py.j2"), self._rendered("cell.py.j2")
-        title = f"Cell {self._cell.name} of {file_name(self._cell.span.source)}."
+        title = f"Cell {self.cell.name} of {file_name(self.cell.span.source)}."
         app: _Imports = [(".program", ["App"])]
         if not split:
             return [self._module(self._name, title, bases + cells, [], app)]
@@ -104,20 +116,20 @@ class CellModules:
 
     def _rendered(self, template: str) -> _Classes:
         text, lines = render_mapped(template, cells=self._classes)
-        check_nesting(unmarked(text), lines, self._cell.span)
-        paths = {source.path for source in self._context.routines.program.sources}
+        check_nesting(unmarked(text), lines, self.cell.span)
+        paths = {source.path for source in self.context.routines.program.sources}
         # The rules of soma.toml are in no source file.
-        located = ((at, x if x.source.path in paths else self._cell.span) for at, x in lines)
+        located = ((at, x if x.source.path in paths else self.cell.span) for at, x in lines)
         return _Classes(text, tuple(located))
 
     def _module(
         self, name: str, title: str, classes: _Classes, local: _Imports, type_only: _Imports
     ) -> GeneratedModule:
-        context = self._context
+        context = self.context
         offered = context.imports.union(*(cell.runtime_names() for cell in self._classes))
         used = set(filter(classes.uses, offered))
         has_bases = not local
-        plan_file = next(iter(self.data_files), "") if has_bases else ""
+        plan_file = next(iter(self._data), "") if has_bases else ""
         if plan_file:
             used.add("std")
         runtime: _Imports = [

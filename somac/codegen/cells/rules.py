@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from typing import Any
 
@@ -29,15 +30,14 @@ from ...frontend.linking.slot_names import without_qualifiers
 from ...frontend.program import sections
 from ...frontend.source import Span
 from ...frontend.syntax.printer import expr_text
+from ...plan.isolated_cells import plans_for
 from ...plan.pipelines import pipelines_of
-from ...plan.program_plans import plans_of
 from ...plan.references import further_columns
 from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.stored.shard_fields import shard_field
 from ...resolve.stored.stored_names import stored_names
 from ..analysis import type_inference as k
-from ..descriptions.policies import policy_specs
 from ..lowering import ModuleContext, RoutineLowering
 from ..naming.routines import Routine
 from ..naming.variable_names import RULE_PARAMETERS
@@ -56,8 +56,7 @@ class RuleLowering:
         self._module, self._program, self._params = module, module.routines.program, params
         self._cell, self._stored = cell, stored_names(self._program)
         self.methods: list[tuple[Span, Method]] = []
-        self.specs = [self._text(one) for one in (*self._invariants(), *self._rules())]
-        self.policies = [self._text(one) for one in policy_specs(module.routines, cell)]
+        self.specs = [spec_text(module, one) for one in (*self._invariants(), *self._rules())]
 
     def _routine(self, root: n.Node) -> Routine | None:
         """Return the routine of a condition, unless evaluating it once more would have effects."""
@@ -137,12 +136,13 @@ class RuleLowering:
         if read.quantifier is not None:
             method = self._method(routine, part, part.node, partners=read)
             found = found._replace(pair_method=method, items=read.items)
-        index = plans_of(self._program).referring.get(read)
+        plans = plans_for(self._program, self._cell)
+        index = plans.referring.get(read)
         if index is None or read.parent is None or read.link is None:
             return found
         is_tuple = read.field is None and isinstance(read.member, n.Slot) and tuple_key(read.member)
         components = tuple(read.link) if is_tuple else ()
-        if further := tuple(further_columns(plans_of(self._program).code, read)):
+        if further := tuple(further_columns(plans.code, read)):
             components = tuple(range(1 + len(further)))
         return found._replace(
             rows="key" if read.field is None else "field",
@@ -196,17 +196,19 @@ class RuleLowering:
         self.methods.append((part.node.span, Method(name, params, out.lines, routine.is_async)))
         return name
 
-    def _text(self, value: Any) -> str:
-        """Return a declaration as Python, without the fields that have their defaults."""
-        if not isinstance(value, RuleSpec | RulePart | RuleRead | PolicySpec):
-            return tuple_of([*map(self._text, value)]) if type(value) is tuple else literal(value)
-        defaults = value._field_defaults
-        args = (
-            f"{name}={self._text(field)}" if name in defaults else self._text(field)
-            for name, field in value._asdict().items()
-            if name not in defaults or field != defaults[name]
-        )
-        return f"{self._module.use(type(value).__name__)}({', '.join(args)})"
+
+def spec_text(module: ModuleContext, value: Any) -> str:
+    """Return a declaration as Python, without the fields that have their defaults."""
+    text = partial(spec_text, module)
+    if not isinstance(value, RuleSpec | RulePart | RuleRead | PolicySpec):
+        return tuple_of([*map(text, value)]) if type(value) is tuple else literal(value)
+    defaults = value._field_defaults
+    args = (
+        f"{name}={text(field)}" if name in defaults else text(field)
+        for name, field in value._asdict().items()
+        if name not in defaults or field != defaults[name]
+    )
+    return f"{module.use(type(value).__name__)}({', '.join(args)})"
 
 
 def _kind_of(rule: n.DataRule) -> str:

@@ -10,8 +10,11 @@ from fractions import Fraction
 
 from somart.core.base.limits import ROWS_PER_PAGE
 
-from ...check.storage.query_costs import costs_of
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program
+from ...plan.costs import ProgramCosts
+from ...plan.isolated_cells import plans_for
+from ...plan.program_plans import ProgramPlans
+from ...plan.verdicts import Cost
 from ...resolve.annotations.scale_settings import BOUNDED
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
@@ -23,16 +26,28 @@ def is_declared_bounded(body: Body) -> bool:
     return body.handler is not None and BOUNDED in body.handler.annotations
 
 
+def _cost(program: Program, body: Body) -> Cost:
+    plans, costs = plans_for(program, body.cell), _costs_by_plans(program)
+    if plans not in costs:
+        costs[plans] = ProgramCosts(plans)
+    return costs[plans].of(body)
+
+
+@per_program
+def _costs_by_plans(_program: Program) -> dict[ProgramPlans, ProgramCosts]:
+    return {}
+
+
 def may_read_much(program: Program, body: Body) -> bool:
     """Return whether a handler's reads grow with the data or its arguments, or exceed a page."""
-    cost = costs_of(program).of(body)
+    cost = _cost(program, body)
     rows = cost.rows.constant
     return bool(cost.growth) or rows is None or rows > ROWS_PER_PAGE
 
 
 def row_bound(program: Program, body: Body) -> tuple[tuple[str, ...], ...]:
     """Return the terms of a handler's bound, or none unless its arguments determine their value."""
-    if not is_declared_bounded(body) or (cost := costs_of(program).of(body)).causes:
+    if not is_declared_bounded(body) or (cost := _cost(program, body)).causes:
         return ()
     callees = (callee for callee in call_graph(program).reachable([body]) if callee is not body)
     # A quantity has the name under which the code that uses it knows it.

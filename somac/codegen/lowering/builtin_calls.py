@@ -84,11 +84,8 @@ def builtin_call(
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
     callee = lowering.std_function(std_name(target.builtin), args)
-    return lowering.awaited(
-        f"{with_own_values(lowering, callee, name, args)}({listed})",
-        target.builtin.convention == "async",
-        kind,
-    )
+    callee = with_own_values(lowering.routines.program, lowering.routine.source, callee, name, args)
+    return lowering.awaited(f"{callee}({listed})", target.builtin.convention == "async", kind)
 
 
 def _list(lowering: Lowering, args: tuple[n.Expr, ...]) -> PyExpr:

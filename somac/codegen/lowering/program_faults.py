@@ -10,22 +10,24 @@ from collections.abc import Sequence
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import SETTING
+from ...frontend.program import Program
+from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.data_flow.argument_sources import argument_sources
 from ...typecheck.rules.literal_parsers import option_positions, option_problem
 from ..python.literals import string
-from .state import Lowering
 
 
-def with_own_values(lowering: Lowering, function: str, name: str, args: Sequence[n.Expr]) -> str:
+def with_own_values(
+    program: Program, body: Body, function: str, name: str, args: Sequence[n.Expr]
+) -> str:
     """Return the Python `function` of the builtin `name`, wrapped if its arguments need that."""
-    program = lowering.routines.program
     if not program.has.trap_errors:
         return function
     for position in option_positions(name, len(args)):
         if isinstance(args[position], n.Str):
             continue  # the type checker has tested it
-        sources = list(argument_sources(program, lowering.routine.source, args[position]))
+        sources = list(argument_sources(program, body, args[position]))
         computed = [source for source in sources if literal_string(source) is None]
         if computed and all(isinstance(x, n.Call) and x.name == SETTING.name for x in computed):
             function = f"std.with_setting({function}, {position})"

@@ -155,7 +155,7 @@ class Lowering(ABC):
 
     def on_own_line(self, code: str, span: Span) -> str:
         """Keep the line of a branch that has become part of an expression, for Python's tools."""
-        if span.line == self.out.span.line:
+        if span.shares_line(self.out.span):
             return code
         return marked(code, span, self.routines.program.sources)
 

@@ -58,7 +58,7 @@ class _WithoutWaits(EffectAnalysis):
 
 
 class StraightLineLowering(RoutineLowering):
-    """Lowers one of `StraightLineCode.instances`."""
+    """Lowers one of `StraightLineCode.instances_of` a routine."""
 
     is_straight = True
 

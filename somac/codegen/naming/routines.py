@@ -6,7 +6,7 @@ Names and calls are resolved in `somac.resolve`.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
@@ -105,10 +105,15 @@ class Routines:
         """Return the routine whose body is `root`, such as a handler's block or a guard."""
         return self._by_root[id(root)]
 
+    def among(self, nodes: Iterable[n.Node]) -> list[Routine]:
+        """Return the routines whose bodies are among some nodes."""
+        return [*filter(None, map(self._by_root.get, map(id, nodes)))]
+
     @cached_property
     def positions(self) -> dict[int, int]:
-        """The position of each routine, by the id of its body."""
-        return {root: position for position, root in enumerate(self._by_root)}
+        """The position of each routine among those of its kind in its cell, by its body's id."""
+        numbers: defaultdict[tuple[int, bool], Iterator[int]] = defaultdict(count)
+        return {id(x.body): next(numbers[id(x.cell), x.handler is None]) for x in self}
 
     @property
     def shows_types(self) -> bool:
@@ -116,17 +121,32 @@ class Routines:
         return self.program.has.type_errors or bool(self.program.records)
 
     @cached_property
-    def instances(self) -> list[Instance]:
-        """The instances of all routines, including the copies of helpers for their queries."""
+    def origins(self) -> dict[Instance, Routine]:
+        """The copies of helpers for queries, each with the routine that has those queries."""
         pipelines = pipelines_of(self.program)
-        return [one for routine in self for one in pipelines.of(routine.source).with_copies()]
+        callers = (routine for routine in self if self.graph.steps(routine.source))
+        instances = ((x, pipelines.of(x.source).with_copies()) for x in callers)
+        return {copy: routine for routine, (_, *copies) in instances for copy in copies}
 
     @cached_property
     def copies(self) -> dict[Instance, str]:
         """The name of the method for each copy of a helper."""
-        numbers: defaultdict[str, Iterator[int]] = defaultdict(lambda: count(1))
-        copies = (copy for one in self.instances for copy in one.calls.values())
-        return {one: f"_query_{next(numbers[one.body.name])}_{one.body.name}" for one in copies}
+        numbers: defaultdict[tuple[int, str], Iterator[int]] = defaultdict(lambda: count(1))
+        return {
+            copy: f"_query_{next(numbers[id(copy.body.cell), copy.body.name])}_{copy.body.name}"
+            for copy in self.origins
+        }
+
+    def copies_of(self, routine: Routine) -> list[Instance]:
+        """Return the copies of a helper."""
+        return self._copies_by_root.get(id(routine.body), [])
+
+    @cached_property
+    def _copies_by_root(self) -> dict[int, list[Instance]]:
+        by_root: dict[int, list[Instance]] = {}
+        for copy in self.origins:
+            by_root.setdefault(id(copy.body.root), []).append(copy)
+        return by_root
 
     # --- slots ---
 

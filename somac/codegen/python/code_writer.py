@@ -64,7 +64,7 @@ class CodeWriter:
 
     def on_line_of(self, span: Span) -> AbstractContextManager[None]:
         """Like `at`, but keep the column of the current statement if `span` is on its line."""
-        return self.at(self.span if span.line == self.span.line else span)
+        return self.at(self.span if span.shares_line(self.span) else span)
 
     @contextmanager
     def capture(self) -> Iterator[list[CodeLine]]:

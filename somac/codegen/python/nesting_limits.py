@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from itertools import accumulate
+
 from ...frontend.base import limits
 from ...frontend.diagnostics import CompileError, Diagnostic, Severity
 from ...frontend.source import Span
@@ -9,6 +12,12 @@ from .code_writer import INDENT
 from .templates import LineTable
 
 _MANY_BRANCHES = 500  # Python compiles a chain of `elif` recursively
+
+_INTERPOLATED = re.compile(r"""(?<![\w"'])f["']""")
+_DATA = re.compile(r""""(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[,:] """)
+"""Matches a string, or the separator of two items."""
+_BRACKET = re.compile(r"[][(){}]")
+_OPERATION = re.compile(r"[ .]|[])][\[(]|[-+~]{2}")
 
 _LIMITS = {
     "statically nested": f"more than {limits.LOOP_DEPTH} loops and `try` blocks are nested",
@@ -36,7 +45,15 @@ def check_nesting(text: str, lines: LineTable, cell: Span) -> None:
 
 def _is_shallow(line: str) -> bool:
     """Return whether a line has too few brackets and operators to reach a limit."""
-    return sum(map(line.count, "([{ .")) < limits.CHAINED_OPERATIONS
+    if sum(map(line.count, "([{ .")) < limits.CHAINED_OPERATIONS:
+        return True
+    if _INTERPOLATED.search(line):  # such a string contains code
+        return False
+    # Most long lines are data, whose items do not nest.
+    code = _DATA.sub(",", line)
+    brackets = (1 if bracket in "([{" else -1 for bracket in _BRACKET.findall(code))
+    depth = max(accumulate(brackets), default=0)
+    return depth + len(_OPERATION.findall(code.lstrip())) < limits.CHAINED_OPERATIONS
 
 
 def _too_deep(limit: str, span: Span) -> CompileError:

@@ -34,7 +34,8 @@ class PythonTypes:
         self.cells = [c for c in own if is_plain_type(c) and not sections(c, n.Setting)]
         self._classes = {cell.name: routines.names.of(cell).class_name for cell in self.cells}
         # In the body of a cell's class, an attribute would hide the type of the same name.
-        self._hidden = {name for one in routines.names.cells.values() for name in one.namer.taken}
+        taken = {name for one in routines.names.cells.values() for name in one.namer.taken}
+        self.hidden = taken & {*self._classes.values(), *_SCALARS.values()}
 
     def of(self, kind: Type) -> str:
         """Return the annotation for a type, which is `Value` if Python has none."""
@@ -47,7 +48,7 @@ class PythonTypes:
             found = (
                 self._classes.get(kind.name, found) if is_named else _SCALARS.get(kind.kind, found)
             )
-        if found == "Value" or found in self._hidden:
+        if found == "Value" or found in self.hidden:
             return "Value"
         return f"{found} | None" if kind.absence else found
 

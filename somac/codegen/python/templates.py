@@ -150,8 +150,8 @@ def _more_arguments(**keywords: object) -> str:
 
 
 def _location(span: Span) -> str:
-    """Return a position such as `app.cell:9`, escaped for a docstring."""
-    return docstring_text(f"{span.source.path.rsplit('/', 1)[-1]}:{span.line}")
+    """Return a file's name for a docstring. With its line, an edit would change all later code."""
+    return docstring_text(span.source.path.rsplit("/", 1)[-1])
 
 
 @jinja2.pass_context

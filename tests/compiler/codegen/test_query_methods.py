@@ -88,7 +88,7 @@ def test_a_query_is_emitted_once_with_its_source():
     base = ast.parse(modules["_a_base.py"])
     methods = {x.name: x for x in ast.walk(base) if isinstance(x, ast.FunctionDef)}
     [name] = (name for name in methods if name.startswith("soma_query_run"))
-    assert ast.get_docstring(methods[name]) == f"{query} — app.cell:6"
+    assert ast.get_docstring(methods[name]) == f"{query} — app.cell"
     assert f"self.{name}().run_async()" in modules["a.py"]
     assert f"self.{name}().run()" in ast.unparse(methods["soma_straight_run"])
 
@@ -96,8 +96,8 @@ def test_a_query_is_emitted_once_with_its_source():
 @given(st.text('"\\\n\r\0\1 a{é\u2028'))
 @example('""""" + injected + """')
 def test_source_stays_text_in_a_docstring(source):
-    docstring = ast.literal_eval(f'"""{source_text(source)} — app.cell:1"""')
-    assert docstring.split() == f"{source} — app.cell:1".split()
+    docstring = ast.literal_eval(f'"""{source_text(source)} — app.cell"""')
+    assert docstring.split() == f"{source} — app.cell".split()
 
 
 def test_formatting_keeps_the_data():

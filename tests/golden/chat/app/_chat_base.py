@@ -77,7 +77,7 @@ class _ChatBase(Cell):
 
     def soma_query_history_messages(self: Chat, room: Value) -> Value:
         """messages.values
-        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell:48"""
+        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell"""
         _messages: Value = std.slot_query(self.messages, "values")
 
         async def _step(m: Value) -> Value:
@@ -92,7 +92,7 @@ class _ChatBase(Cell):
 
     def soma_query_history_messages_straight(self: Chat, room: Value, soma_rows: Value) -> Value:
         """messages.values
-        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell:48"""
+        |> filter(m => m.room == room && get_status(m.id) != "expired") — app.cell"""
         return (
             std.slot_query(self.messages, "values")
             .filter(
@@ -108,7 +108,7 @@ class _ChatBase(Cell):
         )
 
     def soma_query_every_messages(self: Chat, oldest: Value) -> Value:
-        """messages.values |> filter(m => m.sent_ms < oldest) — app.cell:64"""
+        """messages.values |> filter(m => m.sent_ms < oldest) — app.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.messages, "values").filter(
@@ -163,6 +163,6 @@ class _ChatBase(Cell):
         soma_keys.row(self.messages, id_)
         soma_keys.state(self, id_)
 
-    def soma_keys_1_8(self: Chat, soma_keys: read_ahead.KeyCollector, m: Value) -> None:
+    def soma_keys_1_0(self: Chat, soma_keys: read_ahead.KeyCollector, m: Value) -> None:
         soma_keys.state(self, m["id"])
         soma_keys.state(self, m["id"], changes=True)

@@ -21,11 +21,11 @@ from .types import Draft, MessageView, Room
 
 
 class Chat(_ChatBase):
-    """cell Chat — app.cell:16"""
+    """cell Chat — app.cell"""
 
     @handler("post", "draft: Draft", http_route="POST /post", returns="MessageView")
     async def post(self, draft: Draft) -> MessageView:
-        """on post(draft: Draft) — app.cell:29"""
+        """on post(draft: Draft) — app.cell"""
         id_ = "".join([str(draft["room"]), "-", str(await self.next_id_async())])
         self.online.set(draft["user"], self.app.codecs.checked(std.now_ms(), "online", "Int"))
         await self.rooms.set(
@@ -45,14 +45,14 @@ class Chat(_ChatBase):
 
     @handler("deliver", "id: String", http_route="POST /deliver/{id}", returns="MessageView")
     async def deliver(self, id_: str) -> MessageView:
-        """on deliver(id: String) — app.cell:37"""
+        """on deliver(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_deliver, id_)
         self.emit("receipt", await self.transition_async(id_, "delivered"))
         return await self.view(id_)
 
     @handler("seen", "id: String", http_route="POST /seen/{id}", returns="MessageView")
     async def seen(self, id_: str) -> MessageView:
-        """on seen(id: String) — app.cell:41"""
+        """on seen(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_seen, id_)
         self.emit("receipt", await self.transition_async(id_, "read"))
         return await self.view(id_)
@@ -61,7 +61,7 @@ class Chat(_ChatBase):
         "history", "room: String", http_route="GET /history/{room}", returns="List<MessageView>"
     )
     async def history(self, room: str) -> list[MessageView]:
-        """on history(room: String) — app.cell:47"""
+        """on history(room: String) — app.cell"""
         _messages: Value = std.sort_by_keys(
             await self.soma_query_history_messages(room).run_async(),
             std.Order({}),
@@ -75,22 +75,22 @@ class Chat(_ChatBase):
 
     @handler("room_list", http_route="GET /room_list", returns="List<Room>")
     async def room_list(self) -> list[Room]:
-        """on room_list() — app.cell:53"""
+        """on room_list() — app.cell"""
         return ops.typed(await self.rooms.values())
 
     @handler("people", http_route="GET /people", returns="List<String>")
     def people(self) -> list[str]:
-        """on people() — app.cell:54"""
+        """on people() — app.cell"""
         return ops.typed(self.online.keys())
 
     @handler("events", http_route="GET /events")
     def events(self) -> Value:
-        """on events() — app.cell:55"""
+        """on events() — app.cell"""
         return std.sse("message", "receipt")
 
     @handler("view", "id: String", returns="MessageView")
     async def view(self, id_: str) -> MessageView:
-        """on view(id: String) — app.cell:57"""
+        """on view(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_view, id_)
         found = await self.messages.get(id_)
         if found is None:
@@ -105,11 +105,11 @@ class Chat(_ChatBase):
 
     @every(60_000)
     async def _every_1(self) -> Value:
-        """every — app.cell:62"""
+        """every — app.cell"""
         oldest: int = std.now_ms() - self.app.settings.read("CHAT_RETENTION")
         _last: Value = None
         for m in read_ahead.items(
-            await self.soma_query_every_messages(oldest).run_async(), self.soma_keys_1_8
+            await self.soma_query_every_messages(oldest).run_async(), self.soma_keys_1_0
         ):
             if preempt.due:
                 preempt.poll()

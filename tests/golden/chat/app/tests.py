@@ -7,7 +7,7 @@ from ._tests_base import _TestsBase
 
 
 class Tests(_TestsBase):
-    """cell app.cell — app.cell:70"""
+    """cell app.cell — app.cell"""
 
     @test_block("a message is delivered and read once")
     def _test_1(self, _test: Value) -> Value:

@@ -7,7 +7,7 @@ from typing import TypedDict
 
 
 class Draft(TypedDict):
-    """cell type Draft — app.cell:6"""
+    """cell type Draft — app.cell"""
 
     room: str
     user: str
@@ -15,7 +15,7 @@ class Draft(TypedDict):
 
 
 class Message(TypedDict):
-    """cell type Message — app.cell:12"""
+    """cell type Message — app.cell"""
 
     id: str
     room: str
@@ -25,7 +25,7 @@ class Message(TypedDict):
 
 
 class MessageView(TypedDict):
-    """cell type MessageView — app.cell:13"""
+    """cell type MessageView — app.cell"""
 
     id: str
     room: str
@@ -36,7 +36,7 @@ class MessageView(TypedDict):
 
 
 class Room(TypedDict):
-    """cell type Room — app.cell:14"""
+    """cell type Room — app.cell"""
 
     name: str
     last: str

@@ -80,7 +80,7 @@ class _InventoryBase(Cell):
         app: App
 
     def soma_query_report_stock(self: Inventory) -> Value:
-        """stock.keys |> map(item => stock_of(item)) — app.cell:67"""
+        """stock.keys |> map(item => stock_of(item)) — app.cell"""
         return std.slot_query(self.stock, "keys").map(
             Lambda("item", lambda item: self.stock_of(item))
         )

@@ -18,11 +18,11 @@ from ._somart import (
 
 
 class Inventory(_InventoryBase):
-    """cell Inventory — app.cell:4"""
+    """cell Inventory — app.cell"""
 
     @handler("receive", "item: String", "quantity: Int", returns="Map")
     def receive(self, item: str, quantity: int) -> Value:
-        """on receive(item: String, quantity: Int) — app.cell:32"""
+        """on receive(item: String, quantity: Int) — app.cell"""
         if not ops.gt(quantity, 0):
             raise require_failed("receive at least one: constraint violated")
         self.stock.set(
@@ -32,7 +32,7 @@ class Inventory(_InventoryBase):
 
     @handler("reserve", "order: String", "item: String", "quantity: Int", returns="Map")
     def reserve(self, order: str, item: str, quantity: int) -> Value:
-        """on reserve(order: String, item: String, quantity: Int) — app.cell:39"""
+        """on reserve(order: String, item: String, quantity: Int) — app.cell"""
         if not ops.gt(quantity, 0):
             raise require_failed("reserve at least one: constraint violated")
         self.transition(order, "reserved")
@@ -44,13 +44,13 @@ class Inventory(_InventoryBase):
 
     @handler("ship", "order: String", returns="Map")
     def ship(self, order: str) -> Value:
-        """on ship(order: String) — app.cell:47"""
+        """on ship(order: String) — app.cell"""
         self.transition(order, "shipped")
         return self.order_of(order)
 
     @handler("release", "order: String", returns="Map")
     def release(self, order: str) -> Value:
-        """on release(order: String) — app.cell:52"""
+        """on release(order: String) — app.cell"""
         self.transition(order, "released")
         reserved = self.orders.get(order)
         self.stock.set(
@@ -68,7 +68,7 @@ class Inventory(_InventoryBase):
 
     @handler("order_of", "order: String")
     def order_of(self, order: str) -> Value:
-        """on order_of(order: String) — app.cell:59"""
+        """on order_of(order: String) — app.cell"""
         found = self.orders.get(order)
         if found is None:
             return std.response(404, {"error": f"unknown order {ops.text(order)}"})
@@ -76,7 +76,7 @@ class Inventory(_InventoryBase):
 
     @handler("stock_of", "item: String", returns="Map")
     def stock_of(self, item: str) -> Value:
-        """on stock_of(item: String) — app.cell:65"""
+        """on stock_of(item: String) — app.cell"""
         return {
             "item": item,
             "stock": _stock if (_stock := self.stock.get(item)) is not None else 0,
@@ -84,7 +84,7 @@ class Inventory(_InventoryBase):
 
     @handler("report")
     def report(self) -> Value:
-        """on report() — app.cell:67"""
+        """on report() — app.cell"""
         return self.soma_query_report_stock().run()
 
     stock = SlotDecl(

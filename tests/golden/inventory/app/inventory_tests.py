@@ -7,7 +7,7 @@ from ._somart import FAILURES, Value, ops, test_assert
 
 
 class InventoryTests(_InventoryTestsBase):
-    """cell InventoryTests — app.cell:70"""
+    """cell InventoryTests — app.cell"""
 
     @test_assert("... == 10", op="==")
     def _assert_1(self) -> tuple[Value, Value]:

@@ -114,7 +114,7 @@ class _JobQueueBase(Cell):
         app: App
 
     def soma_query_claim_next(self: JobQueue) -> Value:
-        """jobs.values |> find(j => get_status(j.id) == "queued") — app.cell:47"""
+        """jobs.values |> find(j => get_status(j.id) == "queued") — app.cell"""
 
         def _soma_query() -> Value:
             _jobs: Value = std.slot_query(self.jobs, "values")
@@ -138,7 +138,7 @@ class _JobQueueBase(Cell):
         )
 
     def soma_query_sweep_jobs(self: JobQueue) -> Value:
-        """jobs.values |> filter(j => j.expires_ms <= now_ms()) — app.cell:76"""
+        """jobs.values |> filter(j => j.expires_ms <= now_ms()) — app.cell"""
         return std.slot_query(self.jobs, "values").filter(
             Lambda("j", lambda j: j["expires_ms"] <= std.now_ms()),
             condition=std.Comparison(".expires_ms:Int", "<=", std.unrecorded(lambda: std.now_ms())),

@@ -20,11 +20,11 @@ from .types import Job, JobView, NewJob, Stats
 
 
 class JobQueue(_JobQueueBase):
-    """cell JobQueue — app.cell:21"""
+    """cell JobQueue — app.cell"""
 
     @handler("submit", "new: NewJob", http_route="POST /submit", returns="JobView")
     async def submit(self, new: NewJob) -> JobView:
-        """on submit(new: NewJob) — app.cell:38"""
+        """on submit(new: NewJob) — app.cell"""
         id_: str = (
             _id if (_id := ops.entry(new, "id")) is not None else f"J{await self.next_id_async()}"
         )
@@ -45,7 +45,7 @@ class JobQueue(_JobQueueBase):
 
     @handler("claim", "worker: String", http_route="POST /claim/{worker}")
     async def claim(self, worker: str) -> Value:
-        """on claim(worker: String) — app.cell:45"""
+        """on claim(worker: String) — app.cell"""
         self.workers.set(worker, self.app.codecs.checked(std.now_ms(), "workers", "Int"))
         next_: Value = await self.soma_query_claim_next().run_async()
         if next_ is None:
@@ -64,7 +64,7 @@ class JobQueue(_JobQueueBase):
         returns="JobView",
     )
     async def complete(self, id_: str, result: str) -> JobView:
-        """on complete(id: String, result: String) — app.cell:53"""
+        """on complete(id: String, result: String) — app.cell"""
         read_ahead.expect(self.soma_keys_complete, id_, result)
         await self.transition_async(id_, "completed")
         return await self.save(ops.typed(std.with_(await self.stored(id_), "result", result)))
@@ -77,7 +77,7 @@ class JobQueue(_JobQueueBase):
         returns="JobView",
     )
     async def report_failure(self, id_: str, reason: str) -> JobView:
-        """on report_failure(id: String, reason: String) — app.cell:57"""
+        """on report_failure(id: String, reason: String) — app.cell"""
         read_ahead.expect(self.soma_keys_report_failure, id_, reason)
         await self.transition_async(id_, "failed")
         if (await self.stored(id_))["attempts"] < self.app.settings.read("JOB_ATTEMPTS"):
@@ -86,7 +86,7 @@ class JobQueue(_JobQueueBase):
 
     @handler("cancel", "id: String", http_route="POST /cancel/{id}", returns="JobView")
     async def cancel(self, id_: str) -> JobView:
-        """on cancel(id: String) — app.cell:62"""
+        """on cancel(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
         return await self.save(
@@ -95,7 +95,7 @@ class JobQueue(_JobQueueBase):
 
     @handler("job", "id: String", http_route="GET /job/{id}", returns="JobView")
     async def job(self, id_: str) -> JobView:
-        """on job(id: String) — app.cell:66"""
+        """on job(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_job, id_)
         return ops.typed(
             std.with_(await self.stored(id_), "status", await self.get_status_async(id_))
@@ -103,12 +103,12 @@ class JobQueue(_JobQueueBase):
 
     @handler("stats", http_route="GET /stats", returns="Stats")
     async def stats(self) -> Stats:
-        """on stats() — app.cell:67"""
+        """on stats() — app.cell"""
         return ops.typed({"jobs": await self.jobs.len(), "workers": self.workers.len()})
 
     @handler("stored", "id: String", returns="Job")
     async def stored(self, id_: str) -> Job:
-        """on stored(id: String) — app.cell:69"""
+        """on stored(id: String) — app.cell"""
         _job: Value = await self.jobs.get(id_)
         if _job is None:
             raise ops.rejected(404, f"unknown job {id_}")
@@ -116,13 +116,13 @@ class JobQueue(_JobQueueBase):
 
     @handler("save", "row: Job", returns="JobView")
     async def save(self, row: Job) -> JobView:
-        """on save(row: Job) — app.cell:70"""
+        """on save(row: Job) — app.cell"""
         await self.jobs.set(row["id"], self.app.codecs.checked(row, "jobs", "Job"))
         return await self.job(row["id"])
 
     @handler("sweep")
     async def sweep(self) -> Value:
-        """on sweep() — app.cell:75"""
+        """on sweep() — app.cell"""
         _last: Value = None
         for j in read_ahead.items(
             await self.soma_query_sweep_jobs().run_async(), self.soma_keys_1_sweep
@@ -138,7 +138,7 @@ class JobQueue(_JobQueueBase):
 
     @every(5_000)
     async def _every_1(self) -> Value:
-        """every — app.cell:83"""
+        """every — app.cell"""
         return await self.sweep()
 
     jobs = SlotDecl(

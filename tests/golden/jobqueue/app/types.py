@@ -7,7 +7,7 @@ from typing import NotRequired, TypedDict
 
 
 class NewJob(TypedDict):
-    """cell type NewJob — app.cell:6"""
+    """cell type NewJob — app.cell"""
 
     id: NotRequired[str | None]
     task: str
@@ -15,7 +15,7 @@ class NewJob(TypedDict):
 
 
 class Job(TypedDict):
-    """cell type Job — app.cell:8"""
+    """cell type Job — app.cell"""
 
     id: str
     task: str
@@ -27,7 +27,7 @@ class Job(TypedDict):
 
 
 class JobView(TypedDict):
-    """cell type JobView — app.cell:18"""
+    """cell type JobView — app.cell"""
 
     id: str
     task: str
@@ -40,7 +40,7 @@ class JobView(TypedDict):
 
 
 class Stats(TypedDict):
-    """cell type Stats — app.cell:19"""
+    """cell type Stats — app.cell"""
 
     jobs: int
     workers: int

@@ -7,11 +7,11 @@ from ._somart import Prop, SlotDecl, Value, handler, ops, std
 
 
 class KeyValue(_KeyValueBase):
-    """cell KeyValue — app.cell:3"""
+    """cell KeyValue — app.cell"""
 
     @handler("request", "method: String", "path: String", "body: Map", "query: Map")
     def request(self, method: str, path: str, body: Value, query: dict[str, Value]) -> Value:
-        """on request(method: String, path: String, body: Map, query: Map) — app.cell:9"""
+        """on request(method: String, path: String, body: Map, query: Map) — app.cell"""
         if isinstance(path, str) and path.startswith("/kv/"):
             key = path[4:]
             return self.entry_request(method, key, body, query)
@@ -26,7 +26,7 @@ class KeyValue(_KeyValueBase):
     def entry_request(
         self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
     ) -> Value:
-        """on entry_request(method: String, key: String, body: Map, query: Map) — app.cell:18"""
+        """on entry_request(method: String, key: String, body: Map, query: Map) — app.cell"""
         if method == "GET":
             return self.read(key)
         elif method == "PUT" or method == "POST":
@@ -38,7 +38,7 @@ class KeyValue(_KeyValueBase):
 
     @handler("read", "key: String")
     def read(self, key: str) -> Value:
-        """on read(key: String) — app.cell:27"""
+        """on read(key: String) — app.cell"""
         self.reads.set(key, ops.add(_read if (_read := self.reads.get(key)) is not None else 0, 1))
         return (
             _entry
@@ -48,7 +48,7 @@ class KeyValue(_KeyValueBase):
 
     @handler("write", "key: String", "value: Map", "expected: String")
     def write(self, key: str, value: dict[str, Value], expected: str) -> Value:
-        """on write(key: String, value: Map, expected: String) — app.cell:33"""
+        """on write(key: String, value: Map, expected: String) — app.cell"""
         current = _entry if (_entry := self.entries.get(key)) is not None else {"version": 0}
         if expected is not None and ops.ne(std.to_int(expected), ops.entry(current, "version")):
             return std.response(
@@ -68,7 +68,7 @@ class KeyValue(_KeyValueBase):
 
     @handler("erase", "key: String")
     def erase(self, key: str) -> Value:
-        """on erase(key: String) — app.cell:43"""
+        """on erase(key: String) — app.cell"""
         return {"key": key, "deleted": self.entries.delete(key)}
 
     entries = SlotDecl(

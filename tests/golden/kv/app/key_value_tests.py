@@ -7,7 +7,7 @@ from ._somart import Value, ops, test_assert
 
 
 class KeyValueTests(_KeyValueTestsBase):
-    """cell KeyValueTests — app.cell:46"""
+    """cell KeyValueTests — app.cell"""
 
     @test_assert("... == 1", op="==")
     def _assert_1(self) -> tuple[Value, Value]:

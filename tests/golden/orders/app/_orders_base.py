@@ -116,7 +116,7 @@ class _OrdersBase(Cell):
         app: App
 
     def soma_query_mine_orders(self: Orders, req: Value) -> Value:
-        """orders.values |> filter(o => o.customer == req.user) — app.cell:54"""
+        """orders.values |> filter(o => o.customer == req.user) — app.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.orders, "values").filter(

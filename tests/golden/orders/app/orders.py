@@ -19,7 +19,7 @@ from .types import OrderView, Profile
 
 
 class Orders(_OrdersBase):
-    """cell Orders — app.cell:9"""
+    """cell Orders — app.cell"""
 
     @handler(
         "register",
@@ -29,7 +29,7 @@ class Orders(_OrdersBase):
         returns="Profile",
     )
     async def register(self, name: str, password: str) -> Profile:
-        """on register(name: String [pattern("^\\\\w+$"), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
+        """on register(name: String [pattern("^\\\\w+$"), max_length(40)], password: String [min_length(8)]) — app.cell"""
         hash_: str = await std.hash_password(password)
         if await self.customers.has(name):
             raise ops.rejected(409, f"customer {name} already exists")
@@ -42,7 +42,7 @@ class Orders(_OrdersBase):
         "login", "name: String", "password: String", http_route="POST /login", returns="Profile"
     )
     async def login(self, name: str, password: str) -> Profile:
-        """on login(name: String, password: String) — app.cell:31"""
+        """on login(name: String, password: String) — app.cell"""
         known = await self.customers.get(name)
         _hash: Value
         if known is None:
@@ -62,7 +62,7 @@ class Orders(_OrdersBase):
 
     @handler("logout", http_route="POST /logout")
     def logout(self) -> Value:
-        """on logout() — app.cell:38"""
+        """on logout() — app.cell"""
         std.sign_out()
         return None
 
@@ -75,7 +75,7 @@ class Orders(_OrdersBase):
         roles=("admin",),
     )
     async def appoint(self, name: str, role: str) -> Profile:
-        """on appoint(name: String, role: String) — app.cell:41"""
+        """on appoint(name: String, role: String) — app.cell"""
         known = await self.customers.get(name)
         if known is None:
             raise ops.rejected(404, f"no customer {name}")
@@ -95,7 +95,7 @@ class Orders(_OrdersBase):
         user=True,
     )
     async def buy(self, req: Value, item: str, cents: int) -> OrderView:
-        """on buy(req: Request, item: String, cents: Int [gt(0)]) — app.cell:48"""
+        """on buy(req: Request, item: String, cents: Int [gt(0)]) — app.cell"""
         id_ = f"o{await self.next_id_async()}"
         await self.orders.insert(
             id_,
@@ -109,7 +109,7 @@ class Orders(_OrdersBase):
 
     @handler("mine", "req: Request", http_route="GET /mine", returns="List<OrderView>", user=True)
     async def mine(self, req: Value) -> list[OrderView]:
-        """on mine(req: Request) — app.cell:53"""
+        """on mine(req: Request) — app.cell"""
         _orders: Value = await self.soma_query_mine_orders(req).run_async()
 
         async def _step(o: Value) -> Value:
@@ -126,7 +126,7 @@ class Orders(_OrdersBase):
         user=True,
     )
     async def cancel(self, req: Value, id_: str) -> OrderView:
-        """on cancel(req: Request, id: String) — app.cell:56"""
+        """on cancel(req: Request, id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_cancel, req, id_)
         _customer: Value
         _order: Value = await self.orders.get(id_)
@@ -140,7 +140,7 @@ class Orders(_OrdersBase):
 
     @handler("paid", "event: Map", http_route="POST /paid", signed=("payments",))
     async def paid(self, event: dict[str, Value]) -> Value:
-        """on paid(event: Map) — app.cell:62"""
+        """on paid(event: Map) — app.cell"""
         read_ahead.expect(self.soma_keys_paid, event)
         if (
             ops.eq(ops.entry(event, "type"), "payment.succeeded")
@@ -162,17 +162,17 @@ class Orders(_OrdersBase):
         roles=("refunds",),
     )
     async def refund(self, id_: str) -> OrderView:
-        """on refund(id: String) — app.cell:68"""
+        """on refund(id: String) — app.cell"""
         return await self.advance(id_, "refunded")
 
     @handler("changes", http_route="GET /changes", roles=("refunds",))
     def changes(self) -> Value:
-        """on changes() — app.cell:71"""
+        """on changes() — app.cell"""
         return std.sse("order_changed")
 
     @handler("advance", "id: String", "status: String", returns="OrderView")
     async def advance(self, id_: str, status: str) -> OrderView:
-        """on advance(id: String, status: String) — app.cell:73"""
+        """on advance(id: String, status: String) — app.cell"""
         read_ahead.expect(self.soma_keys_advance, id_, status)
         await self.transition_async(id_, status)
         self.emit("order_changed", id_, status)
@@ -180,7 +180,7 @@ class Orders(_OrdersBase):
 
     @handler("view", "id: String", returns="OrderView")
     async def view(self, id_: str) -> OrderView:
-        """on view(id: String) — app.cell:78"""
+        """on view(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_view, id_)
         found = await self.orders.get(id_)
         if found is None:

@@ -7,7 +7,7 @@ from ._tests_base import _TestsBase
 
 
 class Tests(_TestsBase):
-    """cell app.cell — app.cell:84"""
+    """cell app.cell — app.cell"""
 
     @test_block("a customer logs in with the right password")
     def _test_1(self, _test: Value) -> Value:

@@ -7,21 +7,21 @@ from typing import TypedDict
 
 
 class Customer(TypedDict):
-    """cell type Customer — app.cell:4"""
+    """cell type Customer — app.cell"""
 
     hash: str
     roles: list[str]
 
 
 class Profile(TypedDict):
-    """cell type Profile — app.cell:5"""
+    """cell type Profile — app.cell"""
 
     name: str
     roles: list[str]
 
 
 class Order(TypedDict):
-    """cell type Order — app.cell:6"""
+    """cell type Order — app.cell"""
 
     id: str
     item: str
@@ -30,7 +30,7 @@ class Order(TypedDict):
 
 
 class OrderView(TypedDict):
-    """cell type OrderView — app.cell:7"""
+    """cell type OrderView — app.cell"""
 
     id: str
     item: str

@@ -62,7 +62,7 @@ class _PricingEngineBase(Cell):
         app: App
 
     def soma_query_blotter_trades(self: PricingEngine) -> Value:
-        """trades.keys |> map(trade) — app.cell:78"""
+        """trades.keys |> map(trade) — app.cell"""
         _trades_keys: Value = std.slot_query(self.trades, "keys")
 
         async def _step(argument_1: Value) -> Value:
@@ -71,13 +71,13 @@ class _PricingEngineBase(Cell):
         return _trades_keys.map(Lambda("argument 1", _step, batched=True))
 
     def soma_query_revalue_trades(self: PricingEngine, _blotter: Value) -> Value:
-        """blotter() |> filter(t => t.status == "pending" || t.status == "confirmed") — app.cell:84"""
+        """blotter() |> filter(t => t.status == "pending" || t.status == "confirmed") — app.cell"""
         return std.as_query(_blotter).filter(
             Lambda("t", lambda t: t["status"] == "pending" or t["status"] == "confirmed")
         )
 
     def soma_query_blotter_trades_2(self: PricingEngine) -> Value:
-        """trades.keys |> map(trade) — app.cell:78"""
+        """trades.keys |> map(trade) — app.cell"""
         _trades_keys: Value = std.slot_query(self.trades, "keys")
 
         async def _step(argument_1: Value) -> Value:
@@ -86,7 +86,7 @@ class _PricingEngineBase(Cell):
         return _trades_keys.map(Lambda("argument 1", _step, batched=True))
 
     def soma_query_blotter_trades_straight(self: PricingEngine, soma_rows: Value) -> Value:
-        """trades.keys |> map(trade) — app.cell:78"""
+        """trades.keys |> map(trade) — app.cell"""
         return std.slot_query(self.trades, "keys").map(
             Lambda("argument 1", lambda argument_1: self.soma_straight_trade(soma_rows, argument_1))
         )

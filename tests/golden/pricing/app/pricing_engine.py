@@ -20,11 +20,11 @@ from .types import NewTrade, Position, Quote, TradeView
 
 
 class PricingEngine(_PricingEngineBase):
-    """cell PricingEngine — app.cell:16"""
+    """cell PricingEngine — app.cell"""
 
     @handler("book_trade", "data: NewTrade", http_route="POST /book_trade", returns="TradeView")
     async def book_trade(self, data: NewTrade) -> TradeView:
-        """on book_trade(data: NewTrade) — app.cell:36"""
+        """on book_trade(data: NewTrade) — app.cell"""
         read_ahead.expect(self.soma_keys_book_trade, data)
         if await self.trades.has(data["id"]):
             raise ops.rejected(409, "".join(["trade ", str(data["id"]), " is already booked"]))
@@ -33,7 +33,7 @@ class PricingEngine(_PricingEngineBase):
 
     @handler("quote", "latest: Quote", http_route="POST /quote", returns="Quote")
     def quote(self, latest: Quote) -> Quote:
-        """on quote(latest: Quote) — app.cell:41"""
+        """on quote(latest: Quote) — app.cell"""
         self.price_cache.set(
             latest["symbol"], self.app.codecs.checked(latest["price"], "price_cache", "Float")
         )
@@ -41,49 +41,49 @@ class PricingEngine(_PricingEngineBase):
 
     @handler("confirm", "id: String", http_route="POST /confirm/{id}", returns="TradeView")
     async def confirm(self, id_: str) -> TradeView:
-        """on confirm(id: String) — app.cell:47"""
+        """on confirm(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_confirm, id_)
         await self.transition_async(id_, "confirmed")
         return await self.trade(id_)
 
     @handler("execute", "id: String", http_route="POST /execute/{id}", returns="TradeView")
     async def execute(self, id_: str) -> TradeView:
-        """on execute(id: String) — app.cell:51"""
+        """on execute(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_execute, id_)
         await self.transition_async(id_, "executed")
         return await self.trade(id_)
 
     @handler("settle", "id: String", http_route="POST /settle/{id}", returns="TradeView")
     async def settle(self, id_: str) -> TradeView:
-        """on settle(id: String) — app.cell:55"""
+        """on settle(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_settle, id_)
         await self.transition_async(id_, "settled")
         return await self.trade(id_)
 
     @handler("reject", "id: String", http_route="POST /reject/{id}", returns="TradeView")
     async def reject(self, id_: str) -> TradeView:
-        """on reject(id: String) — app.cell:59"""
+        """on reject(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_reject, id_)
         await self.transition_async(id_, "failed")
         return await self.trade(id_)
 
     @handler("retry", "id: String", http_route="POST /retry/{id}", returns="TradeView")
     async def retry(self, id_: str) -> TradeView:
-        """on retry(id: String) — app.cell:63"""
+        """on retry(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_retry, id_)
         await self.transition_async(id_, "retrying")
         return await self.trade(id_)
 
     @handler("cancel", "id: String", http_route="POST /cancel/{id}", returns="TradeView")
     async def cancel(self, id_: str) -> TradeView:
-        """on cancel(id: String) — app.cell:67"""
+        """on cancel(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
         return await self.trade(id_)
 
     @handler("trade", "id: String", http_route="GET /trade/{id}", returns="TradeView")
     async def trade(self, id_: str) -> TradeView:
-        """on trade(id: String) — app.cell:72"""
+        """on trade(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_trade, id_)
         found = await self.trades.get(id_)
         if found is None:
@@ -112,17 +112,17 @@ class PricingEngine(_PricingEngineBase):
 
     @handler("blotter", http_route="GET /blotter", returns="List<TradeView>")
     async def blotter(self) -> list[TradeView]:
-        """on blotter() — app.cell:78"""
+        """on blotter() — app.cell"""
         return ops.typed(await self.soma_query_blotter_trades().run_async())
 
     @handler("risk", http_route="GET /risk", returns="List<Position>")
     async def risk(self) -> list[Position]:
-        """on risk() — app.cell:79"""
+        """on risk() — app.cell"""
         return ops.typed(await self.greeks.values())
 
     @handler("revalue")
     async def revalue(self) -> Value:
-        """on revalue() — app.cell:82"""
+        """on revalue() — app.cell"""
         for symbol in read_ahead.items(await self.greeks.keys(), self.soma_keys_1_revalue):
             if preempt.due:
                 preempt.poll()
@@ -159,7 +159,7 @@ class PricingEngine(_PricingEngineBase):
 
     @handler("freeze", http_route="POST /freeze", returns="Int")
     async def freeze(self) -> int:
-        """on freeze() — app.cell:93"""
+        """on freeze() — app.cell"""
         frozen: int = 0
         for id_ in read_ahead.items(
             [t["id"] for t in preempt.paced(await self.blotter())], self.soma_keys_1_freeze
@@ -174,7 +174,7 @@ class PricingEngine(_PricingEngineBase):
 
     @every(30_000)
     async def _every_1(self) -> Value:
-        """every — app.cell:90"""
+        """every — app.cell"""
         return await self.revalue()
 
     trades = SlotDecl(

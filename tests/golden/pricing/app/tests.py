@@ -7,7 +7,7 @@ from ._tests_base import _TestsBase
 
 
 class Tests(_TestsBase):
-    """cell app.cell — app.cell:108"""
+    """cell app.cell — app.cell"""
 
     @test_block("an open trade is marked to market")
     def _test_1(self, _test: Value) -> Value:

@@ -7,7 +7,7 @@ from typing import TypedDict
 
 
 class NewTrade(TypedDict):
-    """cell type NewTrade — app.cell:4"""
+    """cell type NewTrade — app.cell"""
 
     id: str
     symbol: str
@@ -16,7 +16,7 @@ class NewTrade(TypedDict):
 
 
 class Trade(TypedDict):
-    """cell type Trade — app.cell:11"""
+    """cell type Trade — app.cell"""
 
     id: str
     symbol: str
@@ -26,7 +26,7 @@ class Trade(TypedDict):
 
 
 class TradeView(TypedDict):
-    """cell type TradeView — app.cell:12"""
+    """cell type TradeView — app.cell"""
 
     id: str
     symbol: str
@@ -39,14 +39,14 @@ class TradeView(TypedDict):
 
 
 class Quote(TypedDict):
-    """cell type Quote — app.cell:13"""
+    """cell type Quote — app.cell"""
 
     symbol: str
     price: float
 
 
 class Position(TypedDict):
-    """cell type Position — app.cell:14"""
+    """cell type Position — app.cell"""
 
     symbol: str
     delta: int

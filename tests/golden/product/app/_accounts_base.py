@@ -199,7 +199,7 @@ class _AccountsBase(Cell):
         app: App
 
     def soma_query_user_with_accounts(self: Accounts, address: Value) -> Value:
-        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell:191"""
+        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell"""
         _accounts_keys: Value = std.slot_query(self.accounts, "keys")
 
         async def _step(user: Value) -> Value:
@@ -227,7 +227,7 @@ class _AccountsBase(Cell):
 
     @handler("_policy_1_accounts", "caller: Request", "user: String", "_: Account", returns="Bool")
     def _policy_1_accounts(self: Accounts, caller: Value, user: str, _2: Account) -> bool:
-        """on _policy_1_accounts(caller: Request, user: String, _: Account) — accounts.cell:24"""
+        """on _policy_1_accounts(caller: Request, user: String, _: Account) — accounts.cell"""
         return ops.typed(ops.eq(user, ops.entry(caller, "user")))
 
     @handler(
@@ -238,14 +238,14 @@ class _AccountsBase(Cell):
         returns="Bool",
     )
     def _policy_2_email_changes(self: Accounts, caller: Value, user: str, _2: EmailChange) -> bool:
-        """on _policy_2_email_changes(caller: Request, user: String, _: EmailChange) — accounts.cell:25"""
+        """on _policy_2_email_changes(caller: Request, user: String, _: EmailChange) — accounts.cell"""
         return ops.typed(ops.eq(user, ops.entry(caller, "user")))
 
     @handler(
         "_policy_3_token_hashes", "caller: Request", "_row_key: Any", "hash: String", returns="Bool"
     )
     def _policy_3_token_hashes(self: Accounts, caller: Value, _row_key: Value, hash_: str) -> bool:
-        """on _policy_3_token_hashes(caller: Request, _row_key: Any, hash: String) — accounts.cell:26"""
+        """on _policy_3_token_hashes(caller: Request, _row_key: Any, hash: String) — accounts.cell"""
         return False
 
     def soma_straight_me(self: Accounts, soma_rows: std.Snapshot, req: Value) -> Value:

@@ -222,7 +222,7 @@ class _NotesBase(Cell):
         app: App
 
     def soma_query_policies_of_notes(self: Notes) -> Value:
-        """The read policies of notes, as filters — main.cell:23"""
+        """The read policies of notes, as filters — main.cell"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_notes_straight(soma_rows)
 
@@ -235,7 +235,7 @@ class _NotesBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading((".org:Int",), _condition)]),)
 
     def soma_query_list_notes_matches(self: Notes, org: Value, q: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell:48"""
+        """notes.values |> filter(n => n.org == org) |> text_search(q, "title", "body") — main.cell"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -249,7 +249,7 @@ class _NotesBase(Cell):
         """matches
         |> sort_by("id", "desc")
         |> drop((page - 1) * PAGE_SIZE)
-        |> take(PAGE_SIZE) — main.cell:49"""
+        |> take(PAGE_SIZE) — main.cell"""
         return (
             std.as_query(matches)
             .sort_by(std.Order({"id": "Int"}), std.SortBy("id", "desc", (".id:Int",)))
@@ -258,11 +258,11 @@ class _NotesBase(Cell):
         )
 
     def soma_query_list_notes_total(self: Notes, matches: Value) -> Value:
-        """len(matches) — main.cell:53"""
+        """len(matches) — main.cell"""
         return std.as_query(matches).len()
 
     def soma_query_export_org_notes(self: Notes, org: Value) -> Value:
-        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell:84"""
+        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell"""
         return (
             std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
             .filter(
@@ -277,7 +277,7 @@ class _NotesBase(Cell):
         )
 
     def soma_query_erase_org_batch(self: Notes, org: Value) -> Value:
-        """notes.values |> filter(n => n.org == org) |> take(ERASE_BATCH) — main.cell:95"""
+        """notes.values |> filter(n => n.org == org) |> take(ERASE_BATCH) — main.cell"""
 
         def _soma_query() -> Value:
             return (
@@ -299,7 +299,7 @@ class _NotesBase(Cell):
         )
 
     def soma_query_policies_of_notes_straight(self: Notes, soma_rows: std.Snapshot) -> Value:
-        """The read policies of notes, as filters — main.cell:23"""
+        """The read policies of notes, as filters — main.cell"""
         return (
             std.PolicyFilter(
                 lambda caller: None,
@@ -334,7 +334,7 @@ class _NotesBase(Cell):
             return old is None or new is None or ops.eq(new["author"], old["author"])
 
         return await std.all_async(
-            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_11])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_1])
         )
 
     async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
@@ -350,12 +350,12 @@ class _NotesBase(Cell):
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_13])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_3])
         )
 
     @handler("_policy_1_notes", "caller: Request", "_row_key: Any", "note: Note", returns="Bool")
     async def _policy_1_notes(self: Notes, caller: Value, _row_key: Value, note: Note) -> bool:
-        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell:32"""
+        """on _policy_1_notes(caller: Request, _row_key: Any, note: Note) — main.cell"""
         return ops.typed(
             ops.eq(note["author"], ops.entry(caller, "user"))
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
@@ -365,7 +365,7 @@ class _NotesBase(Cell):
         "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
     )
     async def _policy_0_notes(self: Notes, caller: Value, _row_key: Value, _own_row: Note) -> bool:
-        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell:26"""
+        """on _policy_0_notes(caller: Request, _row_key: Any, _own_row: Note) — main.cell"""
         return await self.app.Orgs._tenant_has_member(caller, _own_row["org"])
 
     def soma_straight_list_notes(
@@ -387,10 +387,10 @@ class _NotesBase(Cell):
     ) -> Value:
         return self.app.Orgs.soma_straight__tenant_has_member(soma_rows, caller, _own_row["org"])
 
-    def soma_keys_1_11(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_1(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.notes, _row_key)
 
-    def soma_keys_1_13(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_3(self: Notes, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.notes, _row_key)
 
     def soma_keys_show_note(

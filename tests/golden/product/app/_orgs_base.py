@@ -548,7 +548,7 @@ class _OrgsBase(Cell):
         app: App
 
     def soma_query_policies_of_members(self: Orgs) -> Value:
-        """The read policies of members, as filters — orgs.cell:20"""
+        """The read policies of members, as filters — orgs.cell"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_members_straight(soma_rows)
 
@@ -561,7 +561,7 @@ class _OrgsBase(Cell):
         return (std.PolicyFilter(lambda caller: None, [std.Reading(("|key(0):Int",), _condition)]),)
 
     def soma_query_my_orgs_members(self: Orgs, req: Value) -> Value:
-        """members.values |> filter(m => m.user == req.user) — orgs.cell:80"""
+        """members.values |> filter(m => m.user == req.user) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -581,7 +581,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_members(self: Orgs, org: Value) -> Value:
         """members.values
-        |> filter(m => m.org == org) — orgs.cell:87"""
+        |> filter(m => m.org == org) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -596,7 +596,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations(self: Orgs) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:27"""
+        """The read policies of invitations, as filters — orgs.cell"""
         if (soma_rows := std.current_snapshot()) is not None:
             return self.soma_query_policies_of_invitations_straight(soma_rows)
 
@@ -662,7 +662,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_invitations(self: Orgs, org: Value) -> Value:
         """invitations.values
-        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:91"""
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell"""
         _invitations: Value = std.slot_query(
             self.invitations, "values", self.soma_query_policies_of_invitations()
         )
@@ -690,7 +690,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_my_invitations(self: Orgs, email: Value) -> Value:
-        """invitations.values |> filter(i => i.email == email) — orgs.cell:139"""
+        """invitations.values |> filter(i => i.email == email) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -709,7 +709,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_withdraw_invitations(self: Orgs, org: Value, sender: Value) -> Value:
-        """invitations.values |> filter(i => i.org == org && i.sender == sender) — orgs.cell:159"""
+        """invitations.values |> filter(i => i.org == org && i.sender == sender) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -734,7 +734,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_address_released_invitations(self: Orgs, email: Value) -> Value:
-        """invitations.values |> filter(i => i.email == email) — orgs.cell:166"""
+        """invitations.values |> filter(i => i.email == email) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(
@@ -753,7 +753,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_account_closing_orgs(self: Orgs, user: Value) -> Value:
-        """any(orgs.values, o => o.owner == user) — orgs.cell:172"""
+        """any(orgs.values, o => o.owner == user) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.orgs, "values").any(
@@ -766,7 +766,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_close_org_members(self: Orgs, org: Value) -> Value:
-        """members.values |> filter(m => m.org == org) — orgs.cell:179"""
+        """members.values |> filter(m => m.org == org) — orgs.cell"""
 
         def _soma_query() -> Value:
             return std.slot_query(self.members, "values").filter(
@@ -779,7 +779,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_members_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
-        """The read policies of members, as filters — orgs.cell:20"""
+        """The read policies of members, as filters — orgs.cell"""
         return (
             std.PolicyFilter(
                 lambda caller: None,
@@ -801,7 +801,7 @@ class _OrgsBase(Cell):
         )
 
     def soma_query_policies_of_invitations_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
-        """The read policies of invitations, as filters — orgs.cell:27"""
+        """The read policies of invitations, as filters — orgs.cell"""
 
         def _condition(caller: Value) -> Value:
             def _operand() -> Value:
@@ -887,7 +887,7 @@ class _OrgsBase(Cell):
 
     def soma_query_team_invitations_straight(self: Orgs, org: Value, soma_rows: Value) -> Value:
         """invitations.values
-        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell:91"""
+        |> filter(i => i.org == org && is_admin(org, i.sender)) — orgs.cell"""
         return (
             std.slot_query(self.invitations, "values", self.soma_query_policies_of_invitations())
             .filter(
@@ -937,7 +937,7 @@ class _OrgsBase(Cell):
             )
 
         return await std.all_async(
-            _soma_rows, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_46])
+            _soma_rows, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_2])
         )
 
     async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
@@ -967,7 +967,7 @@ class _OrgsBase(Cell):
             return _old_row is None or (_own_row is None or _own_row["org"] == _old_row["org"])
 
         return await std.all_async(
-            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_50])
+            _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_6])
         )
 
     async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
@@ -979,7 +979,7 @@ class _OrgsBase(Cell):
 
     @handler("_tenant_role", "caller: Request", "org: Int")
     async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
-        """on _tenant_role(caller: Request, org: Int) — orgs.cell:36"""
+        """on _tenant_role(caller: Request, org: Int) — orgs.cell"""
         _member: Value = await self.members.get([org, ops.entry(caller, "user")])
         if _member is None:
             return None
@@ -988,7 +988,7 @@ class _OrgsBase(Cell):
 
     @handler("_policy_1_orgs", "caller: Request", "_row_key: Any", "o: Org", returns="Bool")
     async def _policy_1_orgs(self: Orgs, caller: Value, _row_key: Value, o: Org) -> bool:
-        """on _policy_1_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell:41"""
+        """on _policy_1_orgs(caller: Request, _row_key: Any, o: Org) — orgs.cell"""
         return await self.is_admin(o["id"], ops.entry(caller, "user"))
 
     @handler(
@@ -999,14 +999,14 @@ class _OrgsBase(Cell):
         returns="Bool",
     )
     async def _policy_2_members(self: Orgs, caller: Value, key: list[Value], m: Membership) -> bool:
-        """on _policy_2_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell:42"""
+        """on _policy_2_members(caller: Request, key: (Int, String), m: Membership) — orgs.cell"""
         return await self.is_member(ops.index(key, 0), ops.entry(caller, "user"))
 
     @handler(
         "_policy_3_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_3_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_3_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:44"""
+        """on _policy_3_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell"""
         read_ahead.expect(self.soma_keys__policy_3_members, caller, _row_key, m)
         _holds = ops.eq(m["user"], ops.entry(caller, "user"))
         if _holds:
@@ -1032,14 +1032,14 @@ class _OrgsBase(Cell):
         "_policy_4_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_4_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:49"""
+        """on _policy_4_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell"""
         return await self.is_admin(m["org"], ops.entry(caller, "user"))
 
     @handler(
         "_policy_5_members", "caller: Request", "_row_key: Any", "m: Membership", returns="Bool"
     )
     async def _policy_5_members(self: Orgs, caller: Value, _row_key: Value, m: Membership) -> bool:
-        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell:50"""
+        """on _policy_5_members(caller: Request, _row_key: Any, m: Membership) — orgs.cell"""
         return ops.typed(
             ops.eq(m["user"], ops.entry(caller, "user"))
             or await self.is_admin(m["org"], ops.entry(caller, "user"))
@@ -1051,7 +1051,7 @@ class _OrgsBase(Cell):
     async def _policy_6_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_6_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:52"""
+        """on _policy_6_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell"""
         return await self.is_admin(i["org"], ops.entry(caller, "user"))
 
     @handler(
@@ -1060,7 +1060,7 @@ class _OrgsBase(Cell):
     async def _policy_7_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:53"""
+        """on _policy_7_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell"""
         read_ahead.expect(self.soma_keys__policy_7_invitations, caller, _row_key, i)
         _email_2: Value = i["email"]
         _email: Value
@@ -1079,7 +1079,7 @@ class _OrgsBase(Cell):
     async def _policy_8_invitations(
         self: Orgs, caller: Value, _row_key: Value, i: Invitation
     ) -> bool:
-        """on _policy_8_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell:58"""
+        """on _policy_8_invitations(caller: Request, _row_key: Any, i: Invitation) — orgs.cell"""
         read_ahead.expect(self.soma_keys__policy_8_invitations, caller, _row_key, i)
         return ops.typed(
             await self.is_admin(i["org"], i["sender"])
@@ -1088,12 +1088,12 @@ class _OrgsBase(Cell):
 
     @handler("_tenant_has_member", "caller: Request", "org: Int", returns="Bool")
     async def _tenant_has_member(self: Orgs, caller: Value, org: int) -> bool:
-        """on _tenant_has_member(caller: Request, org: Int) — orgs.cell:36"""
+        """on _tenant_has_member(caller: Request, org: Int) — orgs.cell"""
         return ops.typed(await self.members.has([org, ops.entry(caller, "user")]))
 
     @handler("_policy_0_orgs", "caller: Request", "_own_key: Int", "_own_row: Org", returns="Bool")
     async def _policy_0_orgs(self: Orgs, caller: Value, _own_key: int, _own_row: Org) -> bool:
-        """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell:36"""
+        """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell"""
         return await self._tenant_has_member(caller, _own_key)
 
     def soma_straight_is_member(
@@ -1191,10 +1191,10 @@ class _OrgsBase(Cell):
     ) -> Value:
         return self.soma_straight__tenant_has_member(soma_rows, caller, _own_key)
 
-    def soma_keys_1_46(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
+    def soma_keys_1_2(self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
         soma_keys.row(self.orgs, id_)
 
-    def soma_keys_1_50(self: Orgs, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
+    def soma_keys_1_6(self: Orgs, soma_keys: read_ahead.KeyCollector, _row_key: Value) -> None:
         soma_keys.row(self.invitations, _row_key)
 
     def soma_keys_is_member(

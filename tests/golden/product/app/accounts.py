@@ -8,7 +8,7 @@ from .types import Account, Profile
 
 
 class Accounts(_AccountsBase):
-    """cell Accounts — accounts.cell:17"""
+    """cell Accounts — accounts.cell"""
 
     @handler(
         "request_link",
@@ -21,7 +21,7 @@ class Accounts(_AccountsBase):
         ),
     )
     async def request_link(self, email: str) -> Value:
-        """on request_link(email: String [email, max_length(254)]) — accounts.cell:30"""
+        """on request_link(email: String [email, max_length(254)]) — accounts.cell"""
         self.soma_later(
             "Accounts",
             "mail_link",
@@ -35,7 +35,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_link", "email: String", returns="String", outside=True)
     async def mail_link(self, email: str) -> str:
-        """on mail_link(email: String) — accounts.cell:44"""
+        """on mail_link(email: String) — accounts.cell"""
         token: str = std.uuid()
         path = "".join(["/password#", str(std.url_encode({"email": email, "token": token}))])
         await self.app.Mail.send(
@@ -45,13 +45,13 @@ class Accounts(_AccountsBase):
 
     @handler("mail_link_done", "email: String", "hash: String")
     async def mail_link_done(self, email: str, hash_: str) -> Value:
-        """on mail_link_done(email: String, hash: String) — accounts.cell:50"""
+        """on mail_link_done(email: String, hash: String) — accounts.cell"""
         await self.token_hashes.set(email, self.app.codecs.checked(hash_, "token_hashes", "String"))
         return None
 
     @handler("mail_link_failed", "email: String", "error: Map")
     def mail_link_failed(self, email: str, error: dict[str, Value]) -> Value:
-        """on mail_link_failed(email: String, error: Map) — accounts.cell:51"""
+        """on mail_link_failed(email: String, error: Map) — accounts.cell"""
         std.print(f"a link was not sent: {ops.text(error)}")
         return None
 
@@ -66,7 +66,7 @@ class Accounts(_AccountsBase):
         returns="Profile",
     )
     async def set_password(self, req: Value, email: str, token: str, password: str) -> Profile:
-        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell:54"""
+        """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell"""
         if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
             raise ops.rejected(400, "The link is used up or has expired.")
         user: Value = (
@@ -105,7 +105,7 @@ class Accounts(_AccountsBase):
         returns="Profile",
     )
     async def login(self, req: Value, email: str, password: str) -> Profile:
-        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:68"""
+        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell"""
         user: Value = _user_with if (_user_with := await self.user_with(email)) is not None else ""
         _password_hash: Value
         _account: Value = await self.accounts.get(user)
@@ -119,13 +119,13 @@ class Accounts(_AccountsBase):
 
     @handler("logout", http_route="POST /api/logout", status=204, user=True)
     def logout(self) -> Value:
-        """on logout() — accounts.cell:84"""
+        """on logout() — accounts.cell"""
         std.sign_out()
         return None
 
     @handler("me", "req: Request", http_route="GET /api/me", returns="Profile", user=True)
     async def me(self, req: Value) -> Profile:
-        """on me(req: Request) — accounts.cell:87"""
+        """on me(req: Request) — accounts.cell"""
         return ops.typed(
             self.app.codecs.returned(
                 std.merge(
@@ -148,7 +148,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def change_password(self, req: Value, current_password: str, password: str) -> Profile:
-        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell:89"""
+        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell"""
         account = await self.reauthenticate(ops.entry(req, "user"), current_password)
         await self.accounts.set(
             ops.entry(req, "user"),
@@ -173,7 +173,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def request_email_change(self, req: Value, email: str, password: str) -> Value:
-        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell:99"""
+        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell"""
         await self.reauthenticate(ops.entry(req, "user"), password)
         self.soma_later(
             "Accounts",
@@ -189,7 +189,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation", "user: String", "email: String", returns="String", outside=True)
     async def mail_confirmation(self, user: str, email: str) -> str:
-        """on mail_confirmation(user: String, email: String) — accounts.cell:106"""
+        """on mail_confirmation(user: String, email: String) — accounts.cell"""
         token: str = std.uuid()
         path = "".join(["/email#", str(std.url_encode({"email": email, "token": token}))])
         await self.app.Mail.send(
@@ -199,7 +199,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation_done", "user: String", "email: String", "token_hash: String")
     async def mail_confirmation_done(self, user: str, email: str, token_hash: str) -> Value:
-        """on mail_confirmation_done(user: String, email: String, token_hash: String) — accounts.cell:112"""
+        """on mail_confirmation_done(user: String, email: String, token_hash: String) — accounts.cell"""
         await self.email_changes.set(
             user,
             self.app.codecs.checked(
@@ -210,7 +210,7 @@ class Accounts(_AccountsBase):
 
     @handler("mail_confirmation_failed", "user: String", "email: String", "error: Map")
     def mail_confirmation_failed(self, user: str, email: str, error: dict[str, Value]) -> Value:
-        """on mail_confirmation_failed(user: String, email: String, error: Map) — accounts.cell:115"""
+        """on mail_confirmation_failed(user: String, email: String, error: Map) — accounts.cell"""
         std.print(f"a link was not sent: {ops.text(error)}")
         return None
 
@@ -224,7 +224,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def change_email(self, req: Value, email: str, token: str) -> Profile:
-        """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell:121"""
+        """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell"""
         change = await self.email_changes.get(ops.entry(req, "user"))
         _email: Value
         if change is None:
@@ -263,7 +263,7 @@ class Accounts(_AccountsBase):
         user=True,
     )
     async def delete_account(self, req: Value, password: str) -> Value:
-        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell:134"""
+        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell"""
         _reauthenticate = await self.reauthenticate(ops.entry(req, "user"), password)
         email = _reauthenticate["email"]
         await self.emit_async("account_closing", ops.entry(req, "user"))
@@ -273,7 +273,7 @@ class Accounts(_AccountsBase):
 
     @handler("start_session", "req: Request", "user: String", returns="Profile")
     async def start_session(self, req: Value, user: str) -> Profile:
-        """on start_session(req: Request, user: String) — accounts.cell:145"""
+        """on start_session(req: Request, user: String) — accounts.cell"""
         _account_of = await self.account_of(user)
         email = _account_of["email"]
         joined = _account_of["joined"]
@@ -287,14 +287,14 @@ class Accounts(_AccountsBase):
 
     @handler("revoke_access", "user: String", "email: String")
     async def revoke_access(self, user: str, email: str) -> Value:
-        """on revoke_access(user: String, email: String) — accounts.cell:154"""
+        """on revoke_access(user: String, email: String) — accounts.cell"""
         std.sign_out(user)
         await self.token_hashes.delete(email)
         return await self.email_changes.delete(user)
 
     @handler("end_sessions", "email: String")
     async def end_sessions(self, email: str) -> Value:
-        """on end_sessions(email: String) — accounts.cell:161"""
+        """on end_sessions(email: String) — accounts.cell"""
         _user_with: Value = await self.user_with(email)
         if _user_with is None:
             raise ops.rejected(404, "No account has this address.")
@@ -303,7 +303,7 @@ class Accounts(_AccountsBase):
 
     @handler("reauthenticate", "user: String", "password: String", returns="Account")
     async def reauthenticate(self, user: str, password: str) -> Account:
-        """on reauthenticate(user: String, password: String) — accounts.cell:166"""
+        """on reauthenticate(user: String, password: String) — accounts.cell"""
         account = await self.account_of(user)
         if not await std.check_password(password, account["password_hash"]):
             raise ops.rejected(403, "The password is wrong.")
@@ -311,21 +311,21 @@ class Accounts(_AccountsBase):
 
     @handler("checked_hash", "password: String", returns="String")
     async def checked_hash(self, password: str) -> str:
-        """on checked_hash(password: String) — accounts.cell:172"""
+        """on checked_hash(password: String) — accounts.cell"""
         if await self.is_common(password):
             raise ops.rejected(422, "This password is too common. Try several words.")
         return ops.typed(await std.hash_password(password))
 
     @handler("is_common", "password: String", returns="Bool", python="thread")
     async def is_common(self, password: str) -> bool:
-        """on is_common(password: String) — accounts.cell:176"""
+        """on is_common(password: String) — accounts.cell"""
         return ops.typed(
             await call_python(self, "is_common", "passwords:is_common", password, pure=True)
         )
 
     @handler("notify", "email: String", "subject: String")
     async def notify(self, email: str, subject: str) -> Value:
-        """on notify(email: String, subject: String) — accounts.cell:178"""
+        """on notify(email: String, subject: String) — accounts.cell"""
         text = "If you did not do this, contact us at once."
         self.soma_later(
             "Mail",
@@ -342,7 +342,7 @@ class Accounts(_AccountsBase):
 
     @handler("account_of", "user: String", returns="Account")
     async def account_of(self, user: str) -> Account:
-        """on account_of(user: String) — accounts.cell:183"""
+        """on account_of(user: String) — accounts.cell"""
         _account: Value = await self.accounts.get(user)
         if _account is None:
             raise ops.rejected(401, "This account no longer exists.")
@@ -350,7 +350,7 @@ class Accounts(_AccountsBase):
 
     @handler("email_of", "user: String", returns="String")
     async def email_of(self, user: str) -> str:
-        """on email_of(user: String) — accounts.cell:186"""
+        """on email_of(user: String) — accounts.cell"""
         _email: Value
         _account: Value = await self.accounts.get(user)
         if _account is None:
@@ -361,7 +361,7 @@ class Accounts(_AccountsBase):
 
     @handler("user_with", "email: String", returns="String?")
     async def user_with(self, email: str) -> str | None:
-        """on user_with(email: String) — accounts.cell:189"""
+        """on user_with(email: String) — accounts.cell"""
         address: str = std.lowercase(email)
         return ops.typed(await self.soma_query_user_with_accounts(address).run_async())
 

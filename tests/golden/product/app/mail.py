@@ -7,13 +7,13 @@ from ._somart import Value, call_python, handler, ops, std
 
 
 class Mail(_MailBase):
-    """cell Mail — mail.cell:10"""
+    """cell Mail — mail.cell"""
 
     @handler(
         "send", "to: String", "subject: String", "text: String", 'path: String = "/"', outside=True
     )
     async def send(self, to: str, subject: str, text: str, path: str = "/") -> Value:
-        """on send(to: String, subject: String, text: String, path: String = "/") — mail.cell:12"""
+        """on send(to: String, subject: String, text: String, path: String = "/") — mail.cell"""
         site: Value = (
             std.slice(self.app.settings.read("SITE_URL"), 0, -1)
             if std.ends_with(self.app.settings.read("SITE_URL"), "/")
@@ -66,5 +66,5 @@ class Mail(_MailBase):
 
     @handler("smtp", "url: String", "mail: Map<String, String>", outside=True, python="thread")
     async def smtp(self, url: str, mail: dict[str, str]) -> Value:
-        """on smtp(url: String, mail: Map<String, String>) — mail.cell:26"""
+        """on smtp(url: String, mail: Map<String, String>) — mail.cell"""
         return await call_python(self, "smtp", "mailer:send", url, mail)

@@ -8,7 +8,7 @@ from .types import Draft, Note, NotePage, PatchOfEdit
 
 
 class Notes(_NotesBase):
-    """cell Notes — main.cell:21"""
+    """cell Notes — main.cell"""
 
     @handler(
         "list_notes",
@@ -20,7 +20,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def list_notes(self, org: int, q: str = "", page: int = 1) -> NotePage:
-        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell:43"""
+        """on list_notes(org: Int, q: String [max_length(100)] = "", page: Int [ge(1), le(500)] = 1) — main.cell"""
         matches: list[Value] = self.soma_query_list_notes_matches(org, q)
         items: list[Value] = await self.soma_query_list_notes_items(matches, page).run_async()
         total: int = await self.soma_query_list_notes_total(matches).run_async()
@@ -37,7 +37,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def add_note(self, req: Value, org: int, draft: Draft) -> Note:
-        """on add_note(req: Request, org: Int, draft: Draft) — main.cell:57"""
+        """on add_note(req: Request, org: Int, draft: Draft) — main.cell"""
         note: Value = std.merge(
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
             std.with_(draft),
@@ -49,7 +49,7 @@ class Notes(_NotesBase):
 
     @handler("show_note", "id: Int", http_route="GET /api/notes/{id}", returns="Note", user=True)
     async def show_note(self, id_: int) -> Note:
-        """on show_note(id: Int) — main.cell:65"""
+        """on show_note(id: Int) — main.cell"""
         _note: Value = await self.notes.get(id_)
         if _note is None:
             raise ops.rejected(404, "There is no such note.")
@@ -64,7 +64,7 @@ class Notes(_NotesBase):
         user=True,
     )
     async def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
-        """on edit_note(id: Int, edit: PatchOfEdit) — main.cell:69"""
+        """on edit_note(id: Int, edit: PatchOfEdit) — main.cell"""
         stored = await self.show_note(id_)
         expected: Value = std.merge(
             std.with_(stored),
@@ -78,7 +78,7 @@ class Notes(_NotesBase):
 
     @handler("delete_note", "id: Int", http_route="DELETE /api/notes/{id}", status=204, user=True)
     async def delete_note(self, id_: int) -> Value:
-        """on delete_note(id: Int) — main.cell:78"""
+        """on delete_note(id: Int) — main.cell"""
         if not await self.notes.delete(id_):
             raise ops.rejected(404, "There is no such note.")
         return None
@@ -87,7 +87,7 @@ class Notes(_NotesBase):
         "export_org", "req: Request", "org: Int", http_route="GET /api/orgs/{org}/export", user=True
     )
     async def export_org(self, req: Value, org: int) -> Value:
-        """on export_org(req: Request, org: Int) — main.cell:82"""
+        """on export_org(req: Request, org: Int) — main.cell"""
         if not await self.app.Orgs.is_admin(org, ops.entry(req, "user")):
             raise ops.rejected(403, "Only admins can export.")
         std.end_access_check()
@@ -102,14 +102,14 @@ class Notes(_NotesBase):
         user=True,
     )
     async def delete_org(self, req: Value, org: int) -> Value:
-        """on delete_org(req: Request, org: Int) — main.cell:87"""
+        """on delete_org(req: Request, org: Int) — main.cell"""
         await self.app.Orgs.close_org(org, ops.entry(req, "user"))
         self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
         return None
 
     @handler("erase_org", "org: Int")
     async def erase_org(self, org: int) -> Value:
-        """on erase_org(org: Int) — main.cell:94"""
+        """on erase_org(org: Int) — main.cell"""
         batch: list[Value] = await self.soma_query_erase_org_batch(org).run_async()
         for note in read_ahead.items(
             batch, self.soma_keys_2_erase_org, rehearsal=[self.soma_rehearse_2_erase_org]

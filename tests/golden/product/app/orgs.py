@@ -20,16 +20,16 @@ from .types import Invitation, Org, Role, Team
 
 
 class Orgs(_OrgsBase):
-    """cell Orgs — orgs.cell:17"""
+    """cell Orgs — orgs.cell"""
 
     @handler("is_member", "org: Int", "user: String", returns="Bool")
     async def is_member(self, org: int, user: str) -> bool:
-        """on is_member(org: Int, user: String) — orgs.cell:38"""
+        """on is_member(org: Int, user: String) — orgs.cell"""
         return ops.typed(await self.members.has([org, user]))
 
     @handler("is_admin", "org: Int", "user: String", returns="Bool")
     async def is_admin(self, org: int, user: str) -> bool:
-        """on is_admin(org: Int, user: String) — orgs.cell:39"""
+        """on is_admin(org: Int, user: String) — orgs.cell"""
         _role: Value
         _member: Value = await self.members.get([org, user])
         if _member is None:
@@ -49,7 +49,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def create_org(self, req: Value, name: str) -> Org:
-        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell:69"""
+        """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell"""
         if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
             raise ops.rejected(401, "This account no longer exists.")
         org: Value = {
@@ -74,7 +74,7 @@ class Orgs(_OrgsBase):
 
     @handler("my_orgs", "req: Request", http_route="GET /api/orgs", returns="List<Org>", user=True)
     async def my_orgs(self, req: Value) -> list[Org]:
-        """on my_orgs(req: Request) — orgs.cell:79"""
+        """on my_orgs(req: Request) — orgs.cell"""
         _members: Value = await self.soma_query_my_orgs_members(req).run_async()
 
         async def _step(m: Value) -> Value:
@@ -84,7 +84,7 @@ class Orgs(_OrgsBase):
 
     @handler("team", "org: Int", http_route="GET /api/orgs/{org}", returns="Team", user=True)
     async def team(self, org: int) -> Team:
-        """on team(org: Int) — orgs.cell:84"""
+        """on team(org: Int) — orgs.cell"""
         _visible_org: Value = await self.visible_org(org)
         _members: Value = await self.soma_query_team_members(org).run_async()
 
@@ -119,7 +119,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def set_owner(self, req: Value, org: int, email: str) -> Value:
-        """on set_owner(req: Request, org: Int, email: String) — orgs.cell:98"""
+        """on set_owner(req: Request, org: Int, email: String) — orgs.cell"""
         owned = await self.owned_org(org, ops.entry(req, "user"))
         user = await self.member_with(org, email)
         await self.members.set(
@@ -143,7 +143,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def set_role(self, org: int, email: str, role: Role) -> Value:
-        """on set_role(org: Int, email: String, role: Role) — orgs.cell:107"""
+        """on set_role(org: Int, email: String, role: Role) — orgs.cell"""
         user = await self.member_with(org, email)
         if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays an admin.")
@@ -166,7 +166,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def remove_member(self, org: int, email: str) -> Value:
-        """on remove_member(org: Int, email: String) — orgs.cell:116"""
+        """on remove_member(org: Int, email: String) — orgs.cell"""
         user = await self.member_with(org, email)
         if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays a member.")
@@ -187,7 +187,7 @@ class Orgs(_OrgsBase):
     async def invite(
         self, req: Value, org: int, email: str, role: Role = Variant("Role", "Member")
     ) -> Value:
-        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell:125"""
+        """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell"""
         org_name = (await self.visible_org(org))["name"]
         guest: str = std.lowercase(email)
         if await self.is_member(
@@ -235,7 +235,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def my_invitations(self, req: Value) -> list[Invitation]:
-        """on my_invitations(req: Request) — orgs.cell:137"""
+        """on my_invitations(req: Request) — orgs.cell"""
         _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
         email = _account_of["email"]
         return ops.typed(await self.soma_query_my_invitations(email).run_async())
@@ -249,7 +249,7 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def accept(self, req: Value, org: int) -> Value:
-        """on accept(req: Request, org: Int) — orgs.cell:143"""
+        """on accept(req: Request, org: Int) — orgs.cell"""
         _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
         email = _account_of["email"]
         invitation = await self.invitations.get([org, email])
@@ -276,14 +276,14 @@ class Orgs(_OrgsBase):
         user=True,
     )
     async def end_invitation(self, org: int, email: str) -> Value:
-        """on end_invitation(org: Int, email: String) — orgs.cell:152"""
+        """on end_invitation(org: Int, email: String) — orgs.cell"""
         if not await self.invitations.delete([org, std.lowercase(email)]):
             raise ops.rejected(404, "There is no such invitation.")
         return None
 
     @handler("withdraw_invitations", "org: Int", "sender: String")
     async def withdraw_invitations(self, org: int, sender: str) -> Value:
-        """on withdraw_invitations(org: Int, sender: String) — orgs.cell:158"""
+        """on withdraw_invitations(org: Int, sender: String) — orgs.cell"""
         _last: Value = None
         for i in read_ahead.items(
             await self.soma_query_withdraw_invitations(org, sender).run_async(),
@@ -298,7 +298,7 @@ class Orgs(_OrgsBase):
 
     @handler("address_released", "email: String")
     async def address_released(self, email: str) -> Value:
-        """on address_released(email: String) — orgs.cell:165"""
+        """on address_released(email: String) — orgs.cell"""
         email = self.app.codecs.typed(email, "String", "parameter 'email' of 'address_released'")
         _last: Value = None
         for i in read_ahead.items(
@@ -314,7 +314,7 @@ class Orgs(_OrgsBase):
 
     @handler("account_closing", "user: String")
     async def account_closing(self, user: str) -> Value:
-        """on account_closing(user: String) — orgs.cell:171"""
+        """on account_closing(user: String) — orgs.cell"""
         user = self.app.codecs.typed(user, "String", "parameter 'user' of 'account_closing'")
         if await self.soma_query_account_closing_orgs(user).run_async():
             raise ops.rejected(409, "Hand over or delete your organisations first.")
@@ -322,7 +322,7 @@ class Orgs(_OrgsBase):
 
     @handler("close_org", "org: Int", "user: String")
     async def close_org(self, org: int, user: str) -> Value:
-        """on close_org(org: Int, user: String) — orgs.cell:177"""
+        """on close_org(org: Int, user: String) — orgs.cell"""
         read_ahead.expect(self.soma_keys_close_org, org, user)
         await self.orgs.set_checked(org, std.with_(await self.owned_org(org, user), "owner", None))
         _last: Value = None
@@ -339,7 +339,7 @@ class Orgs(_OrgsBase):
 
     @handler("visible_org", "id: Int", returns="Org")
     async def visible_org(self, id_: int) -> Org:
-        """on visible_org(id: Int) — orgs.cell:182"""
+        """on visible_org(id: Int) — orgs.cell"""
         _org: Value = await self.orgs.get(id_)
         if _org is None:
             raise ops.rejected(404, "There is no such organisation.")
@@ -347,7 +347,7 @@ class Orgs(_OrgsBase):
 
     @handler("owned_org", "org: Int", "user: String", returns="Org")
     async def owned_org(self, org: int, user: str) -> Org:
-        """on owned_org(org: Int, user: String) — orgs.cell:184"""
+        """on owned_org(org: Int, user: String) — orgs.cell"""
         read_ahead.expect(self.soma_keys_owned_org, org, user)
         _owner: Value
         _org: Value = await self.orgs.get(org)
@@ -361,7 +361,7 @@ class Orgs(_OrgsBase):
 
     @handler("member_with", "org: Int", "email: String", returns="String")
     async def member_with(self, org: int, email: str) -> str:
-        """on member_with(org: Int, email: String) — orgs.cell:189"""
+        """on member_with(org: Int, email: String) — orgs.cell"""
         user: Value = (
             _user_with
             if (_user_with := await self.app.Accounts.user_with(email)) is not None

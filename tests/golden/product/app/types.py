@@ -11,14 +11,14 @@ Role: TypeAlias = Variant
 
 
 class Draft(TypedDict):
-    """cell type Draft — main.cell:10"""
+    """cell type Draft — main.cell"""
 
     title: str
     body: str
 
 
 class Edit(TypedDict):
-    """cell type Edit — main.cell:16"""
+    """cell type Edit — main.cell"""
 
     title: str
     body: str
@@ -26,7 +26,7 @@ class Edit(TypedDict):
 
 
 class Note(TypedDict):
-    """cell type Note — main.cell:18"""
+    """cell type Note — main.cell"""
 
     id: int
     org: int
@@ -36,7 +36,7 @@ class Note(TypedDict):
 
 
 class NotePage(TypedDict):
-    """cell type NotePage — main.cell:19"""
+    """cell type NotePage — main.cell"""
 
     items: list[Note]
     total: int
@@ -44,7 +44,7 @@ class NotePage(TypedDict):
 
 
 class Org(TypedDict):
-    """cell type Org — orgs.cell:11"""
+    """cell type Org — orgs.cell"""
 
     id: int
     name: str
@@ -52,7 +52,7 @@ class Org(TypedDict):
 
 
 class Membership(TypedDict):
-    """cell type Membership — orgs.cell:12"""
+    """cell type Membership — orgs.cell"""
 
     org: int
     user: str
@@ -60,7 +60,7 @@ class Membership(TypedDict):
 
 
 class Invitation(TypedDict):
-    """cell type Invitation — orgs.cell:13"""
+    """cell type Invitation — orgs.cell"""
 
     org: int
     email: str
@@ -70,7 +70,7 @@ class Invitation(TypedDict):
 
 
 class Colleague(TypedDict):
-    """cell type Colleague — orgs.cell:14"""
+    """cell type Colleague — orgs.cell"""
 
     org: int
     user: str
@@ -79,7 +79,7 @@ class Colleague(TypedDict):
 
 
 class Team(TypedDict):
-    """cell type Team — orgs.cell:15"""
+    """cell type Team — orgs.cell"""
 
     id: int
     name: str
@@ -89,7 +89,7 @@ class Team(TypedDict):
 
 
 class Account(TypedDict):
-    """cell type Account — accounts.cell:13"""
+    """cell type Account — accounts.cell"""
 
     email: str
     joined: str
@@ -97,7 +97,7 @@ class Account(TypedDict):
 
 
 class Profile(TypedDict):
-    """cell type Profile — accounts.cell:14"""
+    """cell type Profile — accounts.cell"""
 
     id: str
     email: str
@@ -105,14 +105,14 @@ class Profile(TypedDict):
 
 
 class EmailChange(TypedDict):
-    """cell type EmailChange — accounts.cell:15"""
+    """cell type EmailChange — accounts.cell"""
 
     email: str
     token_hash: str
 
 
 class PatchOfNote(TypedDict):
-    """cell type PatchOfNote — main.cell:16"""
+    """cell type PatchOfNote — main.cell"""
 
     id: NotRequired[int]
     org: NotRequired[int]
@@ -122,7 +122,7 @@ class PatchOfNote(TypedDict):
 
 
 class PatchOfEdit(TypedDict):
-    """cell type PatchOfEdit — main.cell:69"""
+    """cell type PatchOfEdit — main.cell"""
 
     title: NotRequired[str]
     body: NotRequired[str]

@@ -1,0 +1,217 @@
+"""Divides a program into parts, and finds those that the code of each cell depends on.
+
+A part is a section of a cell, such as a handler or the fields of a record. It needs the handlers
+that it runs, the types that it names, and the declarations of the cells whose slots it uses.
+Declarations of slots, rules, policies and state machines affect code in too many ways to follow,
+so all code depends on their syntax trees.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.source import Source, Span
+from ...plan.isolated_cells import isolated_cells
+from ...plan.pipelines import pipelines_of
+from ...resolve.batched_reads import batched_reads, calls_stored_lambda
+from ...resolve.code.bodies import Body, all_bodies
+from ...resolve.code.effects import effects_of
+from ...resolve.code.jobs import job_calls
+from ...resolve.data_flow.rule_reads import parts_reading
+from ..cells.cell_modules import CellModules, file_name
+from ..lowering import ModuleContext
+from ..naming.routines import Routine
+from .digests import Encoder, digest, flattened
+from .summaries import Summaries
+
+Position = tuple[Source, int]
+
+_CODE = (n.Handler, n.Test)
+_FOLLOWED = (*_CODE, n.Every, n.After, n.RecordFields, n.Variants)
+"""The sections that only the parts which need them depend on."""
+
+
+@dataclass(eq=False, repr=False)
+class Part:
+    """A part, with the `positions` of its nodes. `digest` covers no other part, and no line."""
+
+    name: str
+    digest: bytes = b""
+    positions: Sequence[Position] = ()
+    needs: list[Part] = field(default_factory=list)
+
+
+class _Section(NamedTuple):
+    cell: n.Cell
+    node: n.Node
+    part: Part
+    routines: list[Routine]
+
+
+class _CellParts(NamedTuple):
+    """`storage` stands for the cell's declarations, and needs all `sections` but its code."""
+
+    storage: Part
+    sections: list[_Section]
+
+
+class CellInputs(NamedTuple):
+    """The `parts` that the code of a cell depends on, and a `key` for them and the summaries."""
+
+    key: str
+    parts: list[Part]
+
+
+class ProgramParts:
+    """The parts of one program."""
+
+    def __init__(self, context: ModuleContext) -> None:
+        self._routines, self._program = context.routines, context.routines.program
+        self._resolution, self._effects = self._routines.resolution, effects_of(self._program)
+        self._summaries, self._encoder = Summaries(context), Encoder()
+        self._cells = {id(cell): self._divided(cell) for cell in self._program.all_cells}
+        sections = [section for cell in self._cells.values() for section in cell.sections]
+        self._by_root = {id(x.body): section.part for section in sections for x in section.routines}
+        self._types = self._types_by_name()
+        for job in job_calls(self._program):
+            handlers = filter(None, (job.callee, job.done, job.failed))
+            self._part_of(job.caller).needs += map(self._part_of, handlers)
+        self._shared = [self._encoded(self._summaries.of_program())]
+        for cell in self._program.all_cells:
+            self._describe_cell(cell)
+        for section in sections:
+            self._describe(section)
+        self._shared_digest = digest(self._shared)
+
+    def inputs_of(self, modules: CellModules) -> CellInputs:
+        """Return what the code of a top-level cell depends on."""
+        own: list[object] = [modules.context.plans.text()]
+        roots: list[Part] = []
+        for lowering in modules.lowerings:
+            storage, sections = self._cells[id(lowering.cell)]
+            routines = [routine for section in sections for routine in section.routines]
+            own.append(self._encoded(self._summaries.of_cell(lowering, routines)))
+            roots += storage, *(section.part for section in sections)
+            # The copy of a helper contains the query of its caller.
+            copies = (copy for routine in routines for copy in self._routines.copies_of(routine))
+            roots += (self._by_root[id(self._routines.origins[copy].body)] for copy in copies)
+        parts = list(dict.fromkeys(roots))
+        seen = set(parts)
+        for part in parts:  # grows during iteration
+            for needed in part.needs:
+                if needed not in seen:
+                    seen.add(needed)
+                    parts.append(needed)
+        key = digest([self._shared_digest, own, [part.digest for part in parts]])
+        return CellInputs(key.hex(), parts)
+
+    def _divided(self, cell: n.Cell) -> _CellParts:
+        names, sections = self._routines.names.of(cell), []
+        flows = (flow.node for flow in self._program.workflows if flow.cell == cell.name)
+        for node in (*cell.sections, *flows):
+            if not isinstance(node, n.Interior):
+                name = names.handlers.get(node.name) if isinstance(node, n.Handler) else None
+                part = Part(f"{names.class_name}.{name}")
+                routines = self._routines.among(self._resolution.written(node))
+                sections.append(_Section(cell, node, part, routines))
+        declarations = [
+            section.part
+            for section in sections
+            if isinstance(section.node, n.Workflow) or not isinstance(section.node, _CODE)
+        ]
+        return _CellParts(Part(names.class_name, needs=declarations), sections)
+
+    def _types_by_name(self) -> dict[object, list[Part]]:
+        """Return the declarations of the types, by their names and those of their variants."""
+        types: dict[object, list[Part]] = {}
+        for cell in self._program.all_cells:
+            if cell.kind == "type" or cell.name in self._program.records:
+                variants = self._program.sums.get(cell.name, ())
+                for name in (cell.name, *variants, *(f"{cell.name}.{x}" for x in variants)):
+                    types.setdefault(name, []).append(self._cells[id(cell)].storage)
+        return types
+
+    def _part_of(self, body: Body) -> Part:
+        return self._by_root[id(body.root)]
+
+    def _encoded(self, summary: Iterable[object]) -> object:
+        return self._encoder.plain(list(summary))
+
+    def _describe_cell(self, cell: n.Cell) -> None:
+        names, storage = self._routines.names.of(cell), self._cells[id(cell)].storage
+        head = flattened(walk(replace(cell, sections=())))
+        head += names.class_name, names.module, self._program.snapshots.get(cell.name)
+        if cell.kind not in ("type", "test"):
+            self._shared.append((head, names.path, [*names.slots.values()]))
+        indexes = self._encoded(self._summaries.of_storage(cell))
+        storage.digest = digest([head, file_name(cell.span.source), indexes])
+        storage.positions = [(cell.span.source, cell.span.start)]
+        storage.needs += self._named_parts(cell, set(head))
+        if id(cell) in isolated_cells(self._program):  # its queries stand for its indexes
+            listing = pipelines_of(self._program).listing
+            storage.needs += (self._part_of(x) for x in all_bodies(cell) if id(x.root) in listing)
+
+    def _describe(self, section: _Section) -> None:
+        cell, node, part, routines = section
+        nodes = self._resolution.written(node)
+        tree = flattened(nodes)
+        is_assertion = cell.kind == "test" and isinstance(node, n.Rules)
+        if not (isinstance(node, _FOLLOWED) or is_assertion):
+            self._shared.append((part.name, tree))
+        self._encoder.type_names = set()
+        summaries = [self._summaries.of_nodes(nodes), *map(self._summaries.of_routine, routines)]
+        decided = list(map(self._encoded, summaries))
+        words = {*tree, *self._encoder.type_names}
+        part.needs += self._named_parts(cell, words)
+        for routine in routines:
+            part.needs += self._used_parts(routine.source)
+        if not isinstance(node, _CODE):  # a policy, for one, names the handler of its condition
+            named = (x for x in self._cells[id(cell)].sections if isinstance(x.node, n.Handler))
+            part.needs += (x.part for x in named if getattr(x.node, "name", "") in words)
+        spans = [span for one in nodes for span in (one.span, one.site)]
+        extents = dict.fromkeys((span.source, span.start, span.end) for span in spans)
+        part.positions = [(source, start) for source, start, _ in extents]
+        needed = [one.name for one in part.needs]
+        part.digest = digest([part.name, tree, decided, needed, _texts(node.span, extents)])
+
+    def _named_parts(self, cell: n.Cell, words: set[object]) -> Iterator[Part]:
+        """Yield the declarations of the types and slots that some words in a cell may name."""
+        for name in sorted(map(str, self._types.keys() & words)):
+            yield from self._types[name]
+        for name in sorted(map(str, words & self._program.slot_spellings)):
+            if slot := self._resolution.find_slot(cell, name):
+                yield self._cells[id(slot[0])].storage
+
+    def _used_parts(self, body: Body) -> Iterator[Part]:
+        """Yield the code that a body may run, and the declarations that apply to it."""
+        yield self._cells[id(body.cell)].storage
+        bodies = self._routines.graph.callees(body)
+        for operation in self._effects.own(body):
+            if owner := self._effects.owner(operation):
+                yield self._cells[id(owner)].storage
+            if operation.effects & Effect.WRITE_DATA and id(body.root) in self._summaries.bounded:
+                # The bound of a write includes the rules that it makes the commit evaluate.
+                rules = parts_reading(self._program, operation.slot and operation.slot[1])
+                bodies += (rule for rule, _ in rules)
+            if calls_stored_lambda(operation):
+                bodies += (creator for creator, _ in batched_reads(self._program).stored_lambdas)
+        yield from map(self._part_of, bodies)
+
+
+def _texts(section: Span, extents: Iterable[tuple[Source, int, int]]) -> list[object]:
+    """Return the lines of a section, and where its nodes are. Loading adds some from elsewhere."""
+    text = section.source.text
+    first, last = text.rfind("\n", 0, section.start) + 1, text.find("\n", section.end)
+    lines = text[first:last] if last >= 0 else text[first:]
+    texts: list[object] = [file_name(section.source), lines]
+    for source, start, end in extents:
+        if source is section.source and first <= start <= end <= first + len(lines):
+            texts += start - first, end - first
+        else:
+            texts += file_name(source), source.text[start:end]
+    return texts
