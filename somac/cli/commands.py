@@ -289,7 +289,7 @@ def test(
     ] = None,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
-    from .run_commands.run import CellTestOptions, test_program, watch_tests
+    from .run_commands.cell_tests import CellTestOptions, test_program, watch_tests
 
     reports = tuple(map(str, coverage_report or ()))
     has_coverage = coverage or bool(reports)

@@ -165,7 +165,8 @@ class ClusterBackend:
         site.dashboard.neighbors.query_peer = query_member
         peers = MemberDeploy(site.app, member, query_member)
         nursery.start_soon(peers.yield_leadership_while_unready, self._running)
-        await load_data(self._local)
+        if self._options.preloads or cluster.join:
+            await load_data(self._local)
         if failure := self._local.health_problem():  # it could not apply the writes of its peers
             raise StartupError(f"this node cannot be a member of its cluster: {failure}")
         self._host.start(site, nursery)

@@ -68,7 +68,8 @@ class StandaloneBackend:
         return StandaloneStatus(self.name, self._host.addresses, self.store.health_problem)
 
     async def start(self, site: Site, nursery: trio.Nursery) -> bool:
-        await load_data(self.store)
+        if self._context.options.preloads:
+            await load_data(self.store)
         self._host.start(site, nursery)
         return True
 

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 from somart.operator_commands.terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
+    from somart.core.txn.program import ProgramSpec
+
     from ...frontend.diagnostics import Diagnostic
 
 __all__ = [
@@ -19,6 +21,7 @@ __all__ = [
     "print_stdout",
     "progress",
     "report_diagnostics",
+    "report_failure",
     "use_colour",
 ]
 
@@ -46,3 +49,14 @@ def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
         print(render(diagnostic, colour=use_colour()), file=sys.stderr)
         failed = failed or diagnostic.severity is Severity.ERROR
     return failed
+
+
+def report_failure(error: BaseException, spec: ProgramSpec) -> int:
+    """Print a runtime error with its location and return the exit code."""
+    from somart.core.model.error_location import render_error
+
+    if isinstance(error.__cause__, BrokenPipeError):
+        raise error.__cause__
+    sys.stdout.flush()
+    sys.stderr.write(render_error(error, spec.source_map))
+    return 1

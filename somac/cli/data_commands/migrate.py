@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 Form = Literal["text", "json", "draft"]
 
 _WORDS = {"breaks": "breaks", "stop": "no rolling upgrade", "adds": "adds"}
+_ASSUMPTIONS = "assumptions of proofs"
 _ROLLING = "compatible: nodes can be upgraded one by one"
 _FITS = "compatible: the stored data fits this program"
 _UNMERGED = "OLD has commits that this branch lacks, and may have added it: merge OLD first"
@@ -82,10 +83,10 @@ def compare_sources(
     old: str, new: str, is_rollback: bool = False, is_unmerged: bool = False
 ) -> Report | None:
     """Return the report for two programs, or print their errors and return None."""
-    from ..pipeline.compile_pipeline import read, runnable, unit_of
-    from ..pipeline.module_cache import load_incrementally
+    from ..pipeline.compile_pipeline import read, runnable
+    from ..pipeline.program_store import ProgramStore
 
-    before = runnable(unit_of(old, load_incrementally(old, copy_of=new)))
+    before = runnable(read(old, store=ProgramStore(new)))
     after = before if old == new else runnable(read(new))
     if before is None or after is None:
         return None
@@ -252,8 +253,8 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     from ...frontend.diagnostics import Severity
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
-    from ...schedule.rule_verification import proofs_of
     from ...verify.data_rules import has_manifest_properties, has_properties
+    from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
     from ..pipeline.result_cache import model_cache
 
     program, manifest = unit.program, unit.manifest
@@ -261,13 +262,19 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     are_enforced = all(rule.enforced and "proved" not in rule.annotations for rule in rules)
     if are_enforced and not has_manifest_properties(program, manifest):
         return {}  # no guarantee rests on a proof
-    if any(one.severity is Severity.ERROR for one in check(program, manifest)):
+    if (known := cached_verdicts(str(unit.path), program, manifest, _ASSUMPTIONS)) is not None:
+        return known
+    # A program that is checked before it runs has passed already.
+    diagnostics = () if program.has.checked_before_run else check(program, manifest, warns=False)
+    if any(one.severity is Severity.ERROR for one in diagnostics):
         return {}
     if not has_properties(program, manifest):
         return {}
     assumptions: dict[str, Any] = {}
 
     def prove() -> int:
+        from ...schedule.rule_verification import proofs_of
+
         with progress("proving the rules"), model_cache(str(unit.path)) as cache:
             proofs = proofs_of(program, manifest, cache)
         assumptions.update({name: json.loads(x.facts) for name, x in proofs.items() if x.facts})
@@ -276,6 +283,7 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     # This thread runs the dry run's event loop, and the search for counterexamples starts its own.
     if code := with_deep_stack(prove):
         raise SystemExit(code)
+    store_verdicts(str(unit.path), program, manifest, assumptions, _ASSUMPTIONS)
     return assumptions
 
 

@@ -25,8 +25,8 @@ from ...frontend.program import Program
 from ...frontend.source import Source
 from ...load import load
 from ..base.terminal import print_error, report_diagnostics
-from ..pipeline.compile_pipeline import CompilationUnit, unit_of
-from ..pipeline.module_cache import load_incrementally
+from ..pipeline.compile_pipeline import CompilationUnit, read
+from ..pipeline.program_store import ProgramStore
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
 
@@ -89,7 +89,7 @@ def read_version(path: str, is_checked: bool) -> Version | None:
 
 def read_unit(path: str, copy_of: str = "") -> CompilationUnit | None:
     """Load a program, or print its errors and the conflicts in its migrations and return None."""
-    if (unit := unit_of(path, load_incrementally(path, copy_of=copy_of))) is None:
+    if (unit := read(path, store=ProgramStore(copy_of or path))) is None:
         _explain_conflicts(Path(path).parent / MIGRATIONS)
     return unit
 

@@ -16,7 +16,7 @@ from ...data.missing_migrations import History, migrations_in
 from ...data.schema_entries import entries_of
 from ...data.schema_file import read_schema_file, schema_path
 from ...frontend.base.gc_pause import gc_paused
-from ...input_files import changed_paths
+from ...input_files import INSTALLED, changed_paths
 from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import CompilationUnit, runnable
 from .git_revision import checked_out, has_program, is_revision, is_shallow
@@ -113,6 +113,7 @@ def _is_copy(main: Path, unit: CompilationUnit) -> bool:
     moved = {
         str(main.parent / os.path.relpath(path, unit.path.parent)): digest
         for path, digest in unit.program.inputs.items()
+        if not path.startswith(INSTALLED)
     }
     return not changed_paths(moved)
 

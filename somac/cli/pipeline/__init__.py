@@ -1,4 +1,4 @@
 """Loads and compiles a program, through the caches.
 
-Read `compile_pipeline` first, then `result_cache`.
+Read `compile_pipeline` first, then `compile_cache`, `program_store` and `result_cache`.
 """

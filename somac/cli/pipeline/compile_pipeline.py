@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...frontend.base.gc_pause import gc_paused
-from ...frontend.diagnostics import Diagnostic
+from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
+from ...input_files import Digests
+from ...resolve.code.python_modules import python_inputs
 from ..base.terminal import progress, report_diagnostics
 from .module_cache import load_incrementally
 from .result_cache import TemplateCache
@@ -20,21 +23,57 @@ if TYPE_CHECKING:
     from ...compiled_program import CompiledModules
     from ...load import LoadResult
     from ...manifest import Manifest
+    from .program_store import Compilation, CompiledProgram, ProgramStore
+
+
+class Origin(NamedTuple):
+    """A program and its manifest as they were read, and the diagnostics that were printed then."""
+
+    program: Program
+    manifest: Manifest
+    inputs: Digests
+    diagnostics: tuple[Diagnostic, ...]
+    store: ProgramStore
 
 
 @dataclass(frozen=True)
 class CompilationUnit:
-    """A loaded program and its manifest. `remarked` is true if any diagnostics were printed."""
+    """A loaded program and its manifest. Without an `origin`, nothing of it is cached."""
 
     path: Path
     program: Program
     manifest: Manifest
-    remarked: bool = False
+    origin: Origin | None = None
+
+    @property
+    def is_original(self) -> bool:
+        """Whether this is what its store is for, and neither a copy nor a rewritten program."""
+        origin = self.origin
+        if origin is None or Path(origin.store.path) != self.path:
+            return False
+        return origin.program is self.program and origin.manifest is self.manifest
+
+    @cached_property
+    def cached(self) -> Compilation | None:
+        """The result of an earlier command that had the same inputs."""
+        if self.origin and self.is_original and (earlier := self.origin.store.complete()):
+            return earlier if earlier.inputs == self.origin.inputs else None
+        return None
 
     @cached_property
     def errors(self) -> tuple[Diagnostic, ...]:
         """The errors that keep the program from running."""
-        return _errors_of(self)
+        return () if self.cached and self.cached.is_clean else _errors_of(self)
+
+    @cached_property
+    def warnings(self) -> tuple[Diagnostic, ...]:
+        """The warnings about duplicate handlers and misspelled slot properties."""
+        if self.cached and self.cached.is_clean:
+            return ()
+        from ...check.names.duplicate_declarations import duplicate_handlers
+        from ...check.storage.slot_properties import misspelt_on_slots
+
+        return (*duplicate_handlers(self.program), *misspelt_on_slots(self.program))
 
     @cached_property
     def spec(self) -> ProgramSpec:
@@ -43,23 +82,31 @@ class CompilationUnit:
 
 
 @gc_paused()
-def read(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | None:
-    """Load a program and its manifest, and print any diagnostics. Return None on errors."""
-    return unit_of(path, load_incrementally(path, also))
+def read(
+    path: str, also: tuple[Path, ...] = (), store: ProgramStore | None = None
+) -> CompilationUnit | None:
+    """Load a program and its manifest, and print any diagnostics. Return None on errors.
+
+    A temporary copy of another revision takes the `store` of the program that it is a copy of.
+    """
+    from .program_store import ProgramStore
+
+    store = store or ProgramStore(path, also)
+    return unit_of(path, load_incrementally(path, also, copy_of=store.path), store)
 
 
-def unit_of(path: str, loaded: LoadResult) -> CompilationUnit | None:
+def unit_of(path: str, loaded: LoadResult, store: ProgramStore) -> CompilationUnit | None:
     """Add the manifest to a loaded program, and print any diagnostics. Return None on errors."""
     from ...manifest import load_manifest
 
-    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
+    if report_diagnostics(loaded.diagnostics) or (program := loaded.program) is None:
         return None
     manifest, diagnostics = load_manifest(path)
     if report_diagnostics(diagnostics):
         return None
-    return CompilationUnit(
-        Path(path), loaded.program, manifest, bool(loaded.diagnostics or diagnostics)
-    )
+    inputs = program.inputs | python_inputs(program)
+    origin = Origin(program, manifest, inputs, (*loaded.diagnostics, *diagnostics), store)
+    return CompilationUnit(Path(path), program, manifest, origin)
 
 
 @gc_paused()
@@ -69,18 +116,11 @@ def read_runnable(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | N
 
 
 def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
-    """Return `unit` if it can run. Otherwise print its errors and return None.
-
-    Warns about duplicate handlers and misspelled slot properties.
-    """
-    from ...check.names.duplicate_declarations import duplicate_handlers
-    from ...check.storage.slot_properties import misspelt_on_slots
-
+    """Return `unit` if it can run, and print its warnings. Otherwise print its errors."""
     if unit is None or report_diagnostics(unit.errors):
         return None
-    warnings = (*duplicate_handlers(unit.program), *misspelt_on_slots(unit.program))
-    report_diagnostics(warnings)
-    return replace(unit, remarked=True) if unit.errors or warnings else unit
+    report_diagnostics(unit.warnings)
+    return unit
 
 
 @gc_paused()
@@ -131,12 +171,58 @@ def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
     return compile_in_memory(replace(unit, program=without_former_names(unit.program)))
 
 
-@gc_paused()
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
-    """Generate a program's modules."""
+    """Return a program's modules."""
+    return compile_program(unit).modules
+
+
+@gc_paused()
+def compile_program(unit: CompilationUnit) -> CompiledProgram:
+    """Return a compiled program. Only the cells that differ from the cached ones are lowered."""
+    from .program_store import ProgramStore
+
+    if unit.cached:
+        return unit.cached.program
+    if unit.origin is None or not os.path.isfile(unit.path):  # a pipe cannot be read twice
+        return _compilation(unit, []).program
+    stores = [unit.origin.store]
+    if not unit.is_original:
+        stores.insert(0, ProgramStore(stores[0].path, variant="other"))
+    compilation = _compilation(unit, [store.latest for store in stores if store.latest])
+    if unit.is_original and not any(error.severity is Severity.ERROR for error in unit.errors):
+        compilation = _with_check(compilation, unit, unit.origin)
+    stores[0].save(compilation)
+    return compilation.program
+
+
+def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilation:
     from ...codegen import generate, modules_of
     from ...codegen.python.templates import cache_templates_in
+    from ...codegen.reuse.cell_cache import CellCache
+    from .dashboard_proofs import evidence_of
+    from .program_store import Compilation, CompiledProgram
 
     cache_templates_in(TemplateCache())
+    cache = CellCache({key: cell for one in earlier for key, cell in one.cells.items()})
     with progress("compiling"):
-        return modules_of(generate(unit.program, unit.manifest, runtime="somart"))
+        modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
+        is_served = unit.is_original and not (unit.origin and unit.origin.store.also)
+        evidence = evidence_of(unit.program) if is_served else {}
+    return Compilation(CompiledProgram(modules, evidence, str(static_folder(unit))), cache.used)
+
+
+def _with_check(compilation: Compilation, unit: CompilationUnit, origin: Origin) -> Compilation:
+    """Add what a later command needs to skip the check, and to print the same warnings."""
+    from ...frontend.diagnostic_renderer import render
+
+    checked = (*unit.errors, *unit.warnings)
+    printed = (*origin.diagnostics, *checked)
+    plain, coloured = (
+        "".join(f"{render(x, colour=on)}\n" for x in printed) for on in (False, True)
+    )
+    return compilation._replace(
+        inputs=origin.inputs,
+        warnings=(plain, coloured),
+        is_clean=not checked,
+        test_files=[*map(str, origin.store.also)],
+    )

@@ -1,9 +1,9 @@
-"""Content-based cache of the results of `check` and `verify` and of programs compiled by `serve`.
+"""The files of the cache, and the results of `check` and `verify` in it.
 
 An entry lists the digests of the paths that the result depends on: the sources, the manifest, and
-the places where a new file would change an import. The key includes the compiler's files and, for
-`verify` and `serve`, the runtime's. `serve` executes cached code, so an entry is used only if no
-other user can have written it.
+the places where a new file would change an import. The key includes the files of the compiler and
+the runtime. Commands execute cached code, so an entry is used only if no other user can have
+written it.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ ENTRY_BYTES_MAX = 64 * 1024 * 1024  # of model results, which accumulate over ed
 CACHE_BYTES_MAX = 1024**3
 ENTRIES_MAX = 1000
 _OTHERS_WRITE = 0o022
+_CHECKSUM_BYTES = 32
 
 
 class CheckOutput(NamedTuple):
@@ -55,13 +56,10 @@ def store_outcome(path: str, form: str, inputs: Digests, outcome: CheckOutput) -
     store_cached(path, form, inputs, outcome._asdict())
 
 
-def load_cached(path: str, form: str, whole: bool = False) -> Any:
-    """Return the JSON cached for a program under `form`, or None if it is missing or stale.
-
-    Set `whole` for results that depend on the entire compiler and runtime.
-    """
+def load_cached(path: str, form: str) -> Any:
+    """Return the JSON cached for a program under `form`, or None if it is missing or stale."""
     try:
-        entry = _read_private(_entry_file(path, form, whole))
+        entry = json.loads(_read_private(_entry_file(path, form)))
         if not changed_paths(entry["files"]):
             return entry["outcome"]
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
@@ -69,14 +67,14 @@ def load_cached(path: str, form: str, whole: bool = False) -> Any:
     return None
 
 
-def store_cached(path: str, form: str, inputs: Digests, data: Any, whole: bool = False) -> None:
+def store_cached(path: str, form: str, inputs: Digests, data: Any) -> None:
     """Cache JSON data for as long as a program's `inputs` are unchanged. I/O errors are ignored."""
     root = Path(path).resolve().parent
     read = (Path(name) for name, digest in inputs.items() if digest and name.endswith(".cell"))
     if not all(file.resolve().is_relative_to(root) for file in read):
         return  # which library an import finds also depends on Python's search path
     if os.path.isfile(path):  # a pipe cannot be read twice
-        store_with_digests(path, form, inputs, data, whole)
+        store_with_digests(path, form, inputs, data)
 
 
 def digests_read(sources: dict[str, str]) -> Digests:
@@ -87,12 +85,26 @@ def digests_read(sources: dict[str, str]) -> Digests:
     }
 
 
-def store_with_digests(
-    path: str, form: str, files: Digests, data: Any, whole: bool = False
-) -> None:
+def store_with_digests(path: str, form: str, files: Digests, data: Any) -> None:
     """Cache JSON data for as long as `files` have these digests. I/O errors are ignored."""
     with suppress(OSError, ValueError):
-        _write(_entry_file(path, form, whole), json.dumps({"files": files, "outcome": data}))
+        _write(_entry_file(path, form), json.dumps({"files": files, "outcome": data}))
+
+
+def load_bytes(path: str, form: str) -> bytes | None:
+    """Return what `store_bytes` has saved for a program, unless it is missing or damaged."""
+    with suppress(OSError, ValueError):
+        content = _read_private(_entry_file(path, form, "bin"))
+        checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
+        if hashlib.sha256(data).digest() == checksum:
+            return data
+    return None
+
+
+def store_bytes(path: str, form: str, data: bytes) -> None:
+    """Save data with a checksum, since damaged code could do anything. Ignore I/O errors."""
+    with suppress(OSError, ValueError):
+        _write(_entry_file(path, form, "bin"), hashlib.sha256(data).digest() + data)
 
 
 @contextmanager
@@ -133,7 +145,7 @@ def store_model_results(path: str, results: dict[str, Any]) -> None:
 
 def _models_file(path: str) -> Path:
     """Return the file of one program. In a shared one, the last writer would replace the others."""
-    inputs = f"{__version__} {_full_fingerprint()} {solver_fingerprint()} {Path(path).resolve()}"
+    inputs = f"{_full_fingerprint()} {solver_fingerprint()} {Path(path).resolve()}"
     key = hashlib.sha256(inputs.encode("utf-8", "surrogateescape")).hexdigest()[:40]
     return cache_folder() / f"check-models-{key}.json"
 
@@ -144,7 +156,7 @@ class TemplateCache:
     def get(self, key: str) -> bytes:
         """Return what was stored under `key`; nothing if it is missing, damaged or not private."""
         try:
-            return bytes.fromhex(_read_private(self._file(key)))
+            return bytes.fromhex(json.loads(_read_private(self._file(key))))
         except (OSError, ValueError, TypeError):
             return b""
 
@@ -153,7 +165,7 @@ class TemplateCache:
             _write(self._file(key), json.dumps(value.hex()))
 
     def _file(self, key: str) -> Path:
-        digest = hashlib.sha256(f"{sys.version} {_full_fingerprint()} {key}".encode()).hexdigest()
+        digest = hashlib.sha256(f"{_full_fingerprint()} {key}".encode()).hexdigest()
         return cache_folder() / f"check-template-{digest[:40]}.json"
 
 
@@ -171,27 +183,19 @@ def cache_folder() -> Path:
     return Path(base) / "soma"
 
 
-def _entry_file(path: str, form: str, whole: bool) -> Path:
-    program = _full_fingerprint() if whole else _compiler_fingerprint()
-    key = "\0".join((__version__, program, os.getcwd(), path, form))
-    return cache_folder() / f"check-{hashlib.sha256(key.encode()).hexdigest()[:40]}.json"
-
-
-@cache
-def _compiler_fingerprint() -> str:
-    """Return a fingerprint of the compiler's files, so that changing them invalidates the cache."""
-    package = Path(__file__).resolve().parents[2]
-    return _fingerprint([package], below=True)
+def _entry_file(path: str, form: str, suffix: str = "json") -> Path:
+    key = os.fsencode("\0".join((_full_fingerprint(), os.getcwd(), path, form)))
+    return cache_folder() / f"check-{hashlib.sha256(key).hexdigest()[:40]}.{suffix}"
 
 
 @cache
 def _full_fingerprint() -> str:
-    """Return a fingerprint of the whole compiler and runtime."""
+    """Return a fingerprint of Python, the compiler and the runtime."""
     package = Path(__file__).resolve().parents[2]
     roots = [package, package.parent / "somart"]
     if not (package / "templates").is_dir():  # in a checkout, they are next to the package
         roots.append(package.parent / "templates")
-    return _fingerprint(roots, below=True)
+    return f"{__version__} {sys.version} {sys.flags.optimize} {_fingerprint(roots, below=True)}"
 
 
 def solver_fingerprint() -> str:
@@ -208,7 +212,7 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
         name = os.path.basename(folder)
         with os.scandir(folder) as entries:
             for entry in entries:
-                if entry.name.endswith((".py", ".peg", ".j2", ".toml")):
+                if entry.name.endswith((".py", ".peg", ".j2", ".toml", ".md", ".txt", ".json")):
                     stat = entry.stat()
                     stats.append(f"{name}/{entry.name}:{stat.st_size}:{stat.st_mtime_ns}")
                 elif below and entry.name != "__pycache__" and entry.is_dir():
@@ -216,28 +220,29 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
     return ",".join(sorted(stats))
 
 
-def _read_private(entry: Path) -> Any:
-    """Return the JSON in a file; raise PermissionError if another user can have written it."""
-    with entry.open(encoding="utf-8") as file:
+def _read_private(entry: Path) -> bytes:
+    """Return the contents of a file; raise PermissionError if another user can have written it."""
+    with entry.open("rb") as file:
         status = os.fstat(file.fileno())
         user = user_id()
         if user is not None and (status.st_uid != user or status.st_mode & _OTHERS_WRITE):
             raise PermissionError(f"'{entry}' is not private")
-        return json.load(file)
+        return file.read()
 
 
-def _write(target: Path, text: str) -> None:
+def _write(target: Path, content: str | bytes) -> None:
     target.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     part = target.with_name(f"{target.name}.{os.getpid()}.part")  # tempfile takes 8 ms to import
-    with open(part, "w", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:
-        file.write(text)
+    with open(part, "wb", opener=partial(os.open, mode=0o600)) as file:
+        file.write(content.encode() if isinstance(content, str) else content)
     os.replace(part, target)
     _evict_oldest(target.parent)
 
 
 def _evict_oldest(folder: Path) -> None:
     """Delete the older half of the cache if it has too many entries or bytes."""
-    entries = {path: path.stat() for path in folder.glob("check-*.json")}
+    # The pattern includes the unfinished files of commands that were killed.
+    entries = {path: path.stat() for path in folder.glob("check-*")}
     size = sum(status.st_size for status in entries.values())
     if len(entries) > ENTRIES_MAX or size > CACHE_BYTES_MAX:
         oldest_first = sorted(entries, key=lambda path: entries[path].st_mtime_ns)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from somart.core.base.editions import behaviours_of
+from somart.core.base.source_digests import digest_of
 
 from ...frontend.base.gc_pause import gc_paused
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -115,7 +116,7 @@ def check_outcome(
     failed = fails(findings, strict)
     if failed and not (as_json or fails(findings, strict=False)):
         parts.append(["✗ With --strict, warnings fail the check.\n", ""])
-    return CheckOutput(parts, int(failed)), _read(loaded.program)
+    return CheckOutput(parts, int(failed)), _read(loaded.program, manifest.package.entry)
 
 
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
@@ -126,11 +127,13 @@ def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     return [d for d in check(program, Manifest()) if d.foreign]
 
 
-def _read(program: Program) -> Digests | None:
+def _read(program: Program, entry: str) -> Digests | None:
     """Return the program's files, or None if it has Python handlers, which may use any package."""
     if any(True for _ in python_calls(program)):
         return None
-    return program.inputs
+    # A module that is checked without its project's entry gets fewer warnings.
+    entry = os.path.join(os.path.dirname(program.source.path), entry)
+    return {entry: digest_of(entry)} | program.inputs
 
 
 def _rendered(diagnostics: Sequence[Diagnostic]) -> str:

@@ -70,6 +70,8 @@ class ServeOptions:
     peer_address: tuple[str, int] | None = (DEFAULT_HOST, 0)
     """Where it listens for the other nodes of `database`, or None if it has no links to them."""
     fresh: bool = False
+    preloads: bool = True
+    """Whether tables are loaded before the node is ready, and not on their first use."""
     ignored_variables: dict[str, str] = field(default_factory=dict, compare=False)
     """The warning for each variable of a hosting platform that is set but not used."""
     jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)

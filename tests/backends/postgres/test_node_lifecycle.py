@@ -153,7 +153,9 @@ def test_a_node_links_to_another_program(tmp_path, database_url):
 def test_a_watched_server_gets_the_url_in_its_environment(metronome, monkeypatch):
     started, url = [], closed_url()
     monkeypatch.setenv("SOMA_DATABASE_URL", "")
-    monkeypatch.setattr(serve_reload, "serve_watching", lambda _, words: started.append(words) or 0)
+    monkeypatch.setattr(
+        serve_reload, "serve_watching", lambda _, words, __: started.append(words) or 0
+    )
     assert run_command(["serve", str(metronome), "--watch", "--database", url]) == 0
     assert (started, os.environ["SOMA_DATABASE_URL"]) == ([[str(metronome)]], url)
 

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from somac.cli.pipeline import compile_pipeline
-from somac.cli.pipeline.compile_cache import CompiledProgram, load_compiled
+from somac.cli.pipeline.compile_cache import load_compiled
+from somac.cli.pipeline.program_store import CompiledProgram
 
 PROGRAM = """use lib::rates
 cell Shop {
@@ -44,7 +45,7 @@ def compilings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     paths: list[str] = []
     read = compile_pipeline.read
     monkeypatch.setattr(
-        compile_pipeline, "read", lambda path, also=(): paths.append(path) or read(path)
+        compile_pipeline, "read", lambda path, *rest: paths.append(path) or read(path, *rest)
     )
     return paths
 
@@ -56,7 +57,7 @@ def served() -> CompiledProgram:
 
 
 def cached_programs() -> list[Path]:
-    return [path for path in Path("cache").glob("*") if '"evidence"' in path.read_text()]
+    return list(Path("cache").glob("*.bin"))
 
 
 def test_the_cache_holds_the_compiled_program(compilings: list[str]) -> None:
@@ -81,13 +82,13 @@ def test_a_change_is_compiled(name: str) -> None:
 
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_change_saved_during_compilation_is_compiled(name: str, monkeypatch) -> None:
-    compile_modules = compile_pipeline.compile_modules
+    compile_program = compile_pipeline.compile_program
 
     def meanwhile(unit):
         Path(name).write_text(CHANGES[name])
-        return compile_modules(unit)
+        return compile_program(unit)
 
-    monkeypatch.setattr(compile_pipeline, "compile_modules", meanwhile)
+    monkeypatch.setattr(compile_pipeline, "compile_program", meanwhile)
     assert served().modules.texts != served().modules.texts
 
 
@@ -127,17 +128,21 @@ def test_a_large_program_with_windows_line_ends_is_cached(compilings: list[str])
     Path("app.cell").write_bytes(f"// {'é' * 800_000}\r\n{PROGRAM}".encode())
     assert served() == served()
     assert len(compilings) == 1
-    assert cached_programs()[0].stat().st_size > 4 * 1024 * 1024
+    assert cached_programs()[0].stat().st_size > Path("app.cell").stat().st_size
 
 
-def test_warnings_are_shown_at_each_start(capsys: pytest.CaptureFixture[str]) -> None:
+def test_warnings_are_shown_at_each_start(capsys, compilings: list[str]) -> None:
     Path("app.cell").write_text("cell Shop {\n on price() { 1 }\n on price() { 2 }\n}")
+    printed = []
     for _ in range(2):
         served()
-        assert "warning" in capsys.readouterr().err
+        printed.append(capsys.readouterr().err)
+    assert "warning" in printed[0]
+    assert printed[0] == printed[1]
+    assert len(compilings) == 1
 
 
-@pytest.mark.parametrize("flaw", ["others may write it", "another one's", "cut", "another form"])
+@pytest.mark.parametrize("flaw", ["others may write it", "another one's", "cut", "damaged"])
 def test_an_entry_that_cannot_be_trusted_is_not_run(
     flaw: str, compilings: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -148,10 +153,10 @@ def test_an_entry_that_cannot_be_trusted_is_not_run(
     elif flaw == "another one's":
         monkeypatch.setattr(os, "geteuid", lambda: entry.stat().st_uid + 1)
     elif flaw == "cut":
-        entry.write_text(entry.read_text()[:-20])
+        entry.write_bytes(entry.read_bytes()[:-20])
     else:
-        entry.write_text(entry.read_text().replace('"evidence"', '"other"'))
-    assert served() == before
+        entry.write_bytes(entry.read_bytes().replace(b"Shop", b"Shoe"))
+    assert served().modules.texts == before.modules.texts
     assert len(compilings) == 2
 
 

@@ -1,17 +1,23 @@
 """`serve --watch` checks and compiles each edit once, and misses none."""
 
+import json
 import os
+import sys
+import urllib.request
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock, patch
 
 import pytest
 
 from somac.check import passes
-from somac.cli import run_command
 from somac.cli.base.file_watcher import FileWatcher
 from somac.cli.pipeline import compile_pipeline
+from somac.cli.run_commands import serve
 from somac.cli.run_commands.serve_reload import Reloader
 from somac.load import load
+from tests.compiler.edits.warm_and_cold import lowered_cells
+from tests.support.processes import Process
 
 SHOP = "cell Shop { on price() { 1 } }\n"
 
@@ -25,12 +31,9 @@ class InProcessServer:
     def exit_code(self):
         return None if self.started.called else 0
 
-    def replace(self, command, environment):
-        with (
-            patch.dict(os.environ, environment),
-            patch("somart.core.node.process.serve_program", self.started),
-        ):
-            return run_command(command[command.index("serve") :]) == 0
+    def replace(self, serve, _command):
+        with patch("somart.core.node.process.serve_program", self.started):
+            return serve() == 0
 
 
 @pytest.fixture(autouse=True)
@@ -47,12 +50,12 @@ def project(tmp_path, monkeypatch):
 def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
     Path("soma.toml").write_text(f'[package]\nname = "shop"\n{edition}')
     server = InProcessServer()
-    reloader = Reloader("app.cell", ["app.cell"], server, Path("program.json"))
+    reloader = Reloader("app.cell", ["app.cell"], server, partial(serve._serve, "app.cell"))
     files = reloader.reload()
     checks = Mock(wraps=passes.Checker)
-    compilations = Mock(wraps=compile_pipeline.compile_modules)
+    compilations = Mock(wraps=compile_pipeline._compilation)
     monkeypatch.setattr(passes, "Checker", checks)
-    monkeypatch.setattr(compile_pipeline, "compile_modules", compilations)
+    monkeypatch.setattr(compile_pipeline, "_compilation", compilations)
     repeated = "" if edition else "on f() { 2 }"
     Path("lib/new.cell").write_text(f"cell New {{ on f() {{ 1 }} {repeated} }}")
     server.started.reset_mock()
@@ -66,6 +69,23 @@ def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
     assert printed.count("warning") == (1 if repeated else 0)
 
 
+def test_a_watcher_reuses_cells_without_a_cache_on_disk():
+    Path("lib/till.cell").write_text("cell Till { on total() { 1 } }")
+    reloader = Reloader("app.cell", [], InProcessServer(), lambda *_: 0)
+    files = reloader.reload()
+    Path("lib/shop.cell").write_text(SHOP.replace("1", "22"))
+    with lowered_cells() as cells:
+        reloader.reload(files.changed())
+    assert [cell.name for cell in cells] == ["Shop"]
+
+
+def test_a_new_python_module_is_noticed():
+    Path("lib/shop.cell").write_text('cell Shop { on price() [python("rates:price")] }')
+    files = FileWatcher(load("app.cell"))
+    Path("rates.py").write_text("def price(): return 1")
+    assert files.changed().endswith("rates.py")
+
+
 def test_an_edit_that_is_saved_during_a_load_is_noticed():
     loaded = load("app.cell")
     Path("lib/shop.cell").write_text(SHOP.replace("1", "2"))
@@ -73,3 +93,55 @@ def test_an_edit_that_is_saved_during_a_load_is_noticed():
     assert files.changed() == "lib/shop.cell"
     Path("lib/.shop.cell.swp").touch()
     assert files.changed() == ""
+
+
+COUNTERS = """cell Shop {{
+    memory {{
+        visits: Map<String, Int> [persistent]
+        orders: Map<String, Int> [persistent]
+    }}
+    {scale}
+    on order() {{ orders.set("all", 1) }}
+    on visit() {{
+        visits.set("all", (visits.get("all") ?? 0) + {step})
+        visits.get("all")
+    }}
+}}
+"""
+LOGGING_LOADS = """import sys
+from somac.cli import run_command
+from somart.core.backends.sqlite.database import Database
+
+def load(database, table, load=Database.load):
+    print("loading", table.name, file=sys.stderr)
+    return load(database, table)
+
+Database.load = load
+sys.exit(run_command(["serve", "app.cell", "-p", "0", *sys.argv[1:]]))
+"""
+
+
+def visit(server, start):
+    """Call `visit` once the server has started for the given time."""
+    url = server.wait_for_log(rf"(?s)(?:.*?listening on (http://[\w.]+:\d+)){{{start}}}")[1]
+    with urllib.request.urlopen(f"{url}/visit", b"", timeout=60) as response:
+        return json.load(response)["result"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scale", ["", "scale { replicas: 3 }"], ids=["standalone", "cluster"])
+def test_only_a_watched_server_leaves_unused_tables_on_disk(scale):
+    shop, command = Path("lib/shop.cell"), [sys.executable, "-c", LOGGING_LOADS]
+    shop.write_text(COUNTERS.format(scale=scale, step=1))
+    with Process(command) as server:
+        assert visit(server, 1) == 1
+        server.stop()
+    assert "loading Shop.orders" in server.log
+    with Process([*command, "--watch"]) as watcher:
+        try:
+            assert visit(watcher, 1) == 2
+            shop.write_text(COUNTERS.format(scale=scale, step=10))
+            assert visit(watcher, 2) == 12
+        finally:
+            watcher.stop()
+    assert "loading Shop.orders" not in watcher.log

@@ -7,8 +7,8 @@ import pytest
 
 from somac.check import check
 from somac.cli.build_commands.build import build_package
-from somac.cli.run_commands import run
-from somac.cli.run_commands.run import CellTestOptions
+from somac.cli.run_commands import cell_tests
+from somac.cli.run_commands.cell_tests import CellTestOptions
 from somac.formatter import format_text
 from somac.load import load
 from somac.lsp.indexer import build_symbol_index
@@ -169,7 +169,7 @@ def project(cell, tmp_path, monkeypatch):
 
 
 def run_tests(**options):
-    return run.test_program(CellTestOptions("main.cell", **options))
+    return cell_tests.test_program(CellTestOptions("main.cell", **options))
 
 
 def test_a_helper_of_another_file_has_the_rights_of_a_test_block(project, capfd):
@@ -321,4 +321,4 @@ def test_a_helper_that_a_transaction_calls_keeps_its_policies(project):
         test "qualified" { assert Given.inner() == 0 }
     }"""
     project(notes=tests)
-    assert run.test_program(CellTestOptions("main.cell")) == 0
+    assert cell_tests.test_program(CellTestOptions("main.cell")) == 0

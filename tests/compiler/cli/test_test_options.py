@@ -9,8 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from somac.cli.run_commands import run
-from somac.cli.run_commands.run import CellTestOptions
+from somac.cli.run_commands import cell_tests
+from somac.cli.run_commands.cell_tests import CellTestOptions
 from tests.support.commands import SOMA
 
 PROGRAM = """cell Main {
@@ -40,7 +40,7 @@ def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[str]) -> None:
-    assert run.test_program(CellTestOptions(path, only="numb")) == 1
+    assert cell_tests.test_program(CellTestOptions(path, only="numb")) == 1
     out, err = capfd.readouterr()
     assert out.endswith("3 tests: 1 passed, 2 failed\n")
     assert err.splitlines() == [
@@ -53,13 +53,15 @@ def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[st
 
 
 def test_filter_without_a_matching_cell(path: str, capfd: pytest.CaptureFixture[str]) -> None:
-    assert run.test_program(CellTestOptions(path, only="orders")) == 1
+    assert cell_tests.test_program(CellTestOptions(path, only="orders")) == 1
     assert "available: Numbers, Others" in capfd.readouterr().err
 
 
 def test_junit_report(path: str, tmp_path: Path) -> None:
     """Characters that XML cannot hold must not make the file unreadable."""
-    assert run.test_program(CellTestOptions(path, junit=tmp_path / "out" / "results.xml")) == 1
+    assert (
+        cell_tests.test_program(CellTestOptions(path, junit=tmp_path / "out" / "results.xml")) == 1
+    )
     root = ElementTree.parse(tmp_path / "out" / "results.xml").getroot()
     assert (root.attrib["tests"], root.attrib["failures"]) == ("4", "3")
     assert [suite.attrib["name"] for suite in root] == ["Numbers", "Others"]

@@ -203,13 +203,15 @@ def test_an_edition_finds_the_rows_that_were_stored_without_a_type_check(data, m
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("notes", "runs"), [("[enforced]", 0), ("[enforced, proved]", 1), ("", 1)])
-def test_a_dry_run_proves_only_if_a_guarantee_needs_it(data, migrate, monkeypatch, notes, runs):
+def test_a_dry_run_proves_once_if_a_guarantee_needs_it(data, migrate, monkeypatch, notes, runs):
     calls = []
     proofs_of = "somac.schedule.rule_verification.proofs_of"
     monkeypatch.setattr(proofs_of, lambda *args: calls.append(args) or {})
     rule = f'rule "age" {notes} (users.get(_id)?.age ?? 0) >= 0'
-    code, output = migrate(data, {"on greet()": f"{rule}\n on greet()"})
-    assert (code, len(calls)) == (0, runs), output
+    for version in (1, 1, 2):
+        added = f"{rule}\n on version() {{ {version} }}\n on greet()"
+        code, output = migrate(data, {"on greet()": added})
+        assert (code, len(calls)) == (0, runs * version), output
 
 
 @pytest.mark.slow

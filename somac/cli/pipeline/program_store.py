@@ -1,0 +1,99 @@
+"""The cache of the latest compilation of a program.
+
+This module does not import the compiler, so an unchanged program starts without it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from somart.core.model.program_spec import CellEvidence
+
+from ...compiled_program import CompiledModules
+from ...input_files import Digests
+from .result_cache import load_bytes, store_bytes
+
+if TYPE_CHECKING:
+    from somart.core.txn.program import ProgramSpec
+
+    from ...codegen.reuse.cell_cache import StoredCell
+
+
+class CompiledProgram(NamedTuple):
+    """A compiled program, its check results for the dashboard, and its `/static/` folder."""
+
+    modules: CompiledModules
+    evidence: dict[str, CellEvidence]
+    static: str
+
+    def spec(self) -> ProgramSpec:
+        """Import the modules and return the program's spec."""
+        return replace(self.modules.load(), evidence=self.evidence)
+
+
+class Compilation(NamedTuple):
+    """A program that can run for as long as its `inputs` are unchanged, if it has any.
+
+    Its `cells` serve later versions too. `warnings` are as printed, without colour and with it.
+    If it `is_clean`, the check has added none of them.
+    """
+
+    program: CompiledProgram
+    cells: Mapping[str, StoredCell]
+    inputs: Digests | None = None
+    warnings: tuple[str, str] = ("", "")
+    is_clean: bool = False
+    test_files: Sequence[str] = ()
+
+
+class ProgramStore:
+    """The `latest` compilation of the program at `path` with the test files `also`.
+
+    A `variant`, such as another revision of the program, has an entry of its own.
+    """
+
+    def __init__(self, path: str, also: Sequence[Path] = (), variant: str = "") -> None:
+        self.path, self.also = path, also
+        self._form = f"program {bool(also)} {variant}"
+        self._precompiled: CompiledModules | None = None
+
+    @cached_property
+    def latest(self) -> Compilation | None:
+        if (data := load_bytes(self.path, self._form)) is None:
+            return None
+        (texts, lines, sources, stages), evidence, static, *others = json.loads(data)
+        modules = CompiledModules(texts, _rows(lines), sources, _rows(stages))
+        evidence = {name: _evidence(**fields) for name, fields in evidence.items()}
+        return Compilation(CompiledProgram(modules, evidence, static), *others)
+
+    def complete(self) -> Compilation | None:
+        """Return the latest compilation if it was checked, and had the same test files."""
+        latest = self.latest
+        is_complete = latest and latest.inputs and latest.test_files == [*map(str, self.also)]
+        return latest if is_complete else None
+
+    def precompiled(self, modules: CompiledModules) -> CompiledModules:
+        """Add bytecode for a watcher's child. That of the previous call is reused."""
+        self._precompiled = modules.with_bytecode(self._precompiled)
+        return self._precompiled
+
+    def save(self, compilation: Compilation) -> None:
+        """Replace the latest compilation. If the cache is unwritable, this object still has it."""
+        self.latest = compilation
+        (modules, evidence, static), *others = compilation
+        fields = {name: asdict(cell) for name, cell in evidence.items()}
+        data = (modules.texts, modules.lines, modules.sources, modules.stages), fields, static
+        store_bytes(self.path, self._form, json.dumps([*data, *others]).encode())
+
+
+def _rows(table: dict[str, list[list[Any]]]) -> dict[str, list[Any]]:
+    return {name: list(map(tuple, rows)) for name, rows in table.items()}
+
+
+def _evidence(unbounded: list[str], promises: list[str], **others: Any) -> CellEvidence:
+    return CellEvidence(unbounded=tuple(unbounded), promises=tuple(promises), **others)
