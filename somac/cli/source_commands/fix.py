@@ -7,11 +7,11 @@ from functools import partial
 from pathlib import Path
 
 from ...autofix import Fix, apply_edits, find_fixes, token_fixes
-from ...load import load, load_text, os_message, read_source
-from ..base.atomic_write import write_in_place
+from ...load import load, os_message, read_source
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stdout, report_diagnostics
 from .check import check_program
+from .folder_programs import FolderPrograms
 from .upgrade import keep_digests, programs_with_migrations, upgrade
 
 
@@ -26,26 +26,27 @@ def _fix(path: str, as_json: bool, accept_changes: bool) -> int:
     except OSError as error:
         print_error(f"cannot read '{path}': {os_message(error)}")
         return 1
-    originals = programs_with_migrations(path)
+    folder, main = FolderPrograms(Path(path)), Path(path).resolve()
+    originals = programs_with_migrations(folder)
     rewrites = token_fixes(text, path)
     text = apply_edits(text, (e for f in rewrites for e in f.edits))
-    loaded = load_text(text, path)
+    loaded = folder.load(folder.main, {main: text})
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return 1
     fixes = find_fixes(loaded.program)
     fixed = apply_edits(text, (e for f in fixes for e in f.edits))
     fixes = (*rewrites, *fixes)
     if fixes:
-        if load_text(fixed, path).program is None:
+        if folder.load(folder.main, {main: fixed}).program is None:
             print_error(f"the fixes would cause a syntax error in '{path}'; nothing was changed")
             return 1
         try:
-            write_in_place(Path(path), fixed)
+            folder.write({main: fixed}, keeps_format=False)
         except OSError as error:
             print_error(f"cannot write '{path}': {os_message(error)}")
             return 1
     try:
-        fixes = (*fixes, *upgrade(path, accept_changes), *keep_digests(originals))
+        fixes = (*fixes, *upgrade(folder, accept_changes), *keep_digests(folder, originals))
     except OSError as error:
         print_error(f"cannot upgrade '{error.filename or path}': {os_message(error)}")
         return 1

@@ -30,18 +30,16 @@ from ...check.traps.responses import check_responses
 from ...check.traps.slot_kinds import check_slot_kinds
 from ...check.traps.synonyms import check_synonyms
 from ...check.types.type_errors import fixable_traps
-from ...formatter import format_text
 from ...frontend.base import limits
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
 from ...frontend.program import Program
-from ...load import LoadResult, load, load_text, read_source
+from ...load import read_source
 from ...manifest import load_manifest
 from ...resolve.annotations.routes import served_cell
 from ..base.atomic_write import write_in_place
 from ..base.terminal import print_stderr, report_diagnostics
-
-Texts = dict[Path, str]
+from .folder_programs import FolderPrograms, Texts
 
 _FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
 _UNLOCATED = (
@@ -50,19 +48,19 @@ _UNLOCATED = (
 )
 
 
-def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
+def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, ...]:
     """Move a project through each later edition, as far as it keeps its meaning. Raises OSError.
 
     The manifest applies to every program in its folder, so all of them are upgraded or none is.
     """
-    manifest = Path(path).parent / MANIFEST
+    path = folder.main
+    manifest = path.parent / MANIFEST
     if not manifest.is_file() or any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
         return ()
-    mains = sorted({Path(path), *manifest.parent.glob("*.cell")})
     fixes: list[Fix] = []
     reached = original = edition_of(path) or ""
     for edition in (later for later in EDITIONS if later > original):
-        if (applied := _upgrade_to(edition, mains, accept_changes)) is None:
+        if (applied := _upgrade_to(edition, folder, accept_changes)) is None:
             break
         write_in_place(manifest, with_edition(read_source(manifest), edition))
         fixes, reached = fixes + applied, edition
@@ -71,38 +69,38 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
     if original != reached == LATEST:
         print_stderr(_UNLOCATED)
     if reached == LATEST:
-        fixes += _fix_private_names(Path(path), mains) + _fix_generic_helpers(mains)
+        fixes += _fix_private_names(folder) + _fix_generic_helpers(folder)
         for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
-            fixes += _pin_names(Path(path), mains, code)
-        fixes += _fix_warnings(mains)
+            fixes += _pin_names(folder, code)
+        fixes += _fix_warnings(folder)
     return tuple(fixes)
 
 
-def programs_with_migrations(path: str) -> dict[Path, Program]:
-    """Load the programs in the folder of a file that may have migrations, for `keep_digests`."""
-    mains = sorted({Path(path), *Path(path).parent.glob("*.cell")}) if edition_of(path) else []
-    loaded = ((main, load(main).program) for main in mains)
+def programs_with_migrations(folder: FolderPrograms) -> dict[Path, Program]:
+    """Load the programs that may have migrations, for `keep_digests`."""
+    mains = folder.mains if edition_of(folder.main) else []
+    loaded = ((main, folder.load(main).program) for main in mains)
     return {m: one for m, one in loaded if one and any("migrate" in s.text for s in one.sources)}
 
 
-def keep_digests(programs: dict[Path, Program]) -> list[Fix]:
+def keep_digests(folder: FolderPrograms, programs: dict[Path, Program]) -> list[Fix]:
     """Declare that the rewritten migrations are those of the `programs` before. Raises OSError."""
     applied: list[Fix] = []
     for main, before in programs.items():
-        after = load(main).program
-        for file, fixes in _by_file(digest_fixes(before, after) if after else ()).items():
-            _write({file: apply_fixes(read_source(file), fixes)})
-            applied += fixes
+        after = folder.load(main).program
+        fixes = _by_file(digest_fixes(before, after) if after else ())
+        folder.write(_applied({}, fixes))
+        applied += chain(*fixes.values())
     return applied
 
 
-def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[Fix] | None:
+def _upgrade_to(edition: str, folder: FolderPrograms, accept_changes: bool) -> list[Fix] | None:
     """Rewrite what an edition would change. Return None after reporting the obstacles."""
     located: list[tuple[str, Fix]] = []
     before: list[Diagnostic] = []
-    for main in mains:
-        if (program := load(main).program) is not None:
-            context = CheckContext(program, load_manifest(main)[0])
+    for main in folder.mains:
+        if (context := folder.context(main)) is not None:
+            program = context.program
             before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
             if edition == EDITIONS[0]:
                 located += upgrade_fixes(program)
@@ -114,13 +112,13 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
     located += (fix_of(one) for one in affected if one.edits and one.span not in undecided)
     found = _by_file(located)
     try:
-        texts = {file: apply_fixes(read_source(file), fixes) for file, fixes in found.items()}
+        texts = _applied({}, found)
     except ValueError:
         print_stderr("the edition was not set: two rewrites overlap; resolve the warnings first")
         return None
     # Before 2028, a program runs despite most errors, so those that it already has do not matter.
     known = {replace(d, span=None) for d in before if not behaviours_of(edition).checked_before_run}
-    errors = [d for d in _errors(mains, texts, edition) if replace(d, span=None) not in known]
+    errors = [d for d in folder.errors(texts, edition) if replace(d, span=None) not in known]
     report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
     if errors or (changes and not accept_changes):
         print_stderr(
@@ -129,7 +127,7 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
         if not errors:
             print_stderr("if the new meanings are right, run `soma fix --accept-changes`")
         return None
-    _write(texts)
+    folder.write(texts)
     return [fix for fixes in found.values() for fix in fixes]
 
 
@@ -149,31 +147,27 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
     ]
 
 
-def _fix_private_names(main: Path, mains: list[Path]) -> list[Fix]:
+def _fix_private_names(folder: FolderPrograms) -> list[Fix]:
     """Rename the private names that other files use, unless that adds an error."""
-    if (program := load(main).program) is None:
-        return []
-    context = CheckContext(program, load_manifest(main)[0])
-    return _apply_together(mains, private_name_fixes(context))
+    context = folder.context(folder.main)
+    return _apply_together(folder, private_name_fixes(context) if context else ())
 
 
-def _pin_names(main: Path, mains: list[Path], code: str) -> list[Fix]:
+def _pin_names(folder: FolderPrograms, code: str) -> list[Fix]:
     """Pin the names that depend on the order of imports, unless another program would change."""
-    if (program := load(main).program) is None:
+    if (context := folder.context(folder.main)) is None:
         return []
-    context = CheckContext(program, load_manifest(main)[0])
     pins = [fix_of(d) for d in check_import_order(context) if d.code == code and d.edits]
     if not pins:
         return []
-    own = {Path(source.path).resolve() for source in program.sources}
-    others = (load(other) for other in mains if other.resolve() not in own)
+    others = (folder.load(other) for other in folder.mains if other != folder.main)
     shared = {
         Path(file).resolve()
         for other in others
-        if other.program and _served_name(other.program) != _served_name(program)
+        if other.program and _served_name(other.program) != _served_name(context.program)
         for file in other.files
     }
-    return _apply_together(mains, (pin for pin in pins if Path(pin[0]).resolve() not in shared))
+    return _apply_together(folder, (pin for pin in pins if Path(pin[0]).resolve() not in shared))
 
 
 def _served_name(program: Program) -> str:
@@ -181,70 +175,74 @@ def _served_name(program: Program) -> str:
     return served.name if served else ""
 
 
-def _fix_generic_helpers(mains: list[Path]) -> list[Fix]:
+def _fix_generic_helpers(folder: FolderPrograms) -> list[Fix]:
     """Specialize the generic handlers that lose a type. A typed copy may call further ones."""
     applied: list[Fix] = []
-    for main in mains:
+    for main in folder.mains:
         for _ in range(limits.NESTING):
-            program = load(main).program
+            program = folder.load(main).program
             groups = list(typed_helper_fixes(program)) if program else []
-            attempts = (_apply_together(mains, some) for some in (chain(*groups), *groups))
+            attempts = (_apply_together(folder, some) for some in (chain(*groups), *groups))
             if not (fixes := next(filter(None, attempts), None)):
                 break
             applied += fixes
     return applied
 
 
-def _apply_together(mains: list[Path], located: Iterable[tuple[str, Fix]]) -> list[Fix]:
+def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) -> list[Fix]:
     """Apply fixes to their files and return them, or apply none if they would add an error."""
-    fixes = _by_file(located)
-    texts = {file: apply_fixes(read_source(file), some) for file, some in fixes.items()}
-    if not texts or not _adds_no_error(mains, texts, len(_errors(mains, {}, LATEST))):
+    if not (fixes := _by_file(located)):
         return []
-    _write(texts)
-    return [fix for some in fixes.values() for fix in some]
+    allowed, texts = len(folder.errors({}, LATEST)), _applied({}, fixes)
+    if not _adds_no_error(folder, texts, allowed):
+        return []
+    folder.write(texts)
+    return [*chain(*fixes.values())]
 
 
-def _adds_no_error(mains: list[Path], texts: Texts, allowed: int) -> bool:
-    errors = _errors(mains, texts, LATEST)
+def _adds_no_error(folder: FolderPrograms, texts: Texts, allowed: int) -> bool:
+    errors = folder.errors(texts, LATEST)
     return len(errors) <= allowed and not any(error.code.startswith("E0") for error in errors)
 
 
-def _fix_warnings(mains: list[Path]) -> list[Fix]:
+def _fix_warnings(folder: FolderPrograms) -> list[Fix]:
     """Apply the fixes of warnings, one level of nesting at a time, while that adds no error."""
     texts: Texts = {}
     applied: list[Fix] = []
     for _ in range(limits.NESTING):
-        found = _by_file(
-            fix_of(one)
-            for main in mains
-            if (program := _load(main, texts, LATEST).program) is not None
-            for one in _fixable(CheckContext(program, load_manifest(main)[0]))
-            if one.edits
-        )
-        count = len(applied)
-        for file, fixes in found.items():
-            text = texts.setdefault(file, read_source(file))
-            safe = _without_new_errors(mains, texts, file, outermost(fixes))
-            texts[file] = apply_fixes(text, safe)
-            applied += safe
-        if len(applied) == count:
+        contexts = filter(None, (folder.context(main, texts) for main in folder.mains))
+        found = _by_file(fix_of(x) for context in contexts for x in _fixable(context) if x.edits)
+        located = [(str(file), fix) for file, fixes in found.items() for fix in outermost(fixes)]
+        if not (safe := located and _without_new_errors(folder, texts, located)):
             break
-    _write(texts)
+        texts = _applied(texts, _by_file(safe))
+        applied += (fix for _, fix in safe)
+    folder.write(texts)
     return applied
 
 
-def _without_new_errors(mains: list[Path], texts: Texts, file: Path, fixes: list[Fix]) -> list[Fix]:
-    """Return the fixes that add no error, by bisection. A literal can be typed more exactly."""
-    allowed, safe, pending = len(_errors(mains, texts, LATEST)), list[Fix](), [fixes]
+def _without_new_errors(
+    folder: FolderPrograms, texts: Texts, fixes: list[tuple[str, Fix]]
+) -> list[tuple[str, Fix]]:
+    """Return the fixes that add no error. A literal, for one, can be typed more exactly.
+
+    Usually one check clears them all. Otherwise bisection finds those that it does not.
+    """
+    allowed, pending = len(folder.errors(texts, LATEST)), [fixes]
+    safe: list[tuple[str, Fix]] = []
     while pending:
         tried = pending.pop()
-        changed = {**texts, file: apply_fixes(texts[file], safe + tried)}
-        if _adds_no_error(mains, changed, allowed):
+        if _adds_no_error(folder, _applied(texts, _by_file(safe + tried)), allowed):
             safe += tried
         elif half := len(tried) // 2:
             pending += tried[half:], tried[:half]
     return safe
+
+
+def _applied(texts: Texts, fixes: dict[Path, list[Fix]]) -> Texts:
+    """Return `texts` after some fixes. Raises ValueError if two of them overlap."""
+    before = {file: texts[file] if file in texts else read_source(file) for file in fixes}
+    return {**texts, **{file: apply_fixes(before[file], fixes[file]) for file in fixes}}
 
 
 def _by_file(located: Iterable[tuple[str, Fix]]) -> dict[Path, list[Fix]]:
@@ -252,28 +250,3 @@ def _by_file(located: Iterable[tuple[str, Fix]]) -> dict[Path, list[Fix]]:
     for file, fix in located:
         found.setdefault(Path(file).resolve(), {})[fix.edits] = fix
     return {file: list(fixes.values()) for file, fixes in found.items()}
-
-
-def _load(main: Path, texts: Texts, edition: str) -> LoadResult:
-    return load_text(texts.get(main.resolve()) or read_source(main), str(main), texts, edition)
-
-
-def _errors(mains: list[Path], texts: Texts, edition: str) -> list[Diagnostic]:
-    """Return the errors of the programs. A file that another one imports is no program itself."""
-    loaded = {main: _load(main, texts, edition) for main in mains}
-    imports = {
-        main.resolve(): {Path(f).resolve() for f in one.files} for main, one in loaded.items()
-    }
-    found: list[Diagnostic] = []
-    for main, one in loaded.items():
-        if not any(imports[main.resolve()] < others for others in imports.values()):
-            found += check(one.program, load_manifest(main)[0]) if one.program else one.diagnostics
-    return [d for d in found if d.severity is Severity.ERROR]
-
-
-def _write(texts: Texts) -> None:
-    """Write the changed files, and keep those formatted that were."""
-    for file, text in texts.items():
-        if text != (old := read_source(file)):
-            was_formatted = format_text(old).text == old
-            write_in_place(file, (was_formatted and format_text(text).text) or text)
