@@ -122,6 +122,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.base.byte_sizes",
         "somart.core.base.debugging",
         "somart.core.base.editions",
+        "somart.core.base.generated_modules",  # the constructors of syntax nodes
         "somart.core.base.graphs",
         "somart.core.base.limits",
         "somart.core.base.log_escaping",

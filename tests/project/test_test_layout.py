@@ -22,7 +22,8 @@ EXTENDS_THE_PATH = re.compile(
 MAY_EXTEND_THE_PATH = {
     "support/programs.py",  # imports built packages
     "support/fork_server.py",  # adds the working directory, as `python -m` does
-    # These two simulate a library that the user has installed.
+    # These simulate a library that the user has installed.
+    "compiler/edits/test_unchanged_programs.py",
     "compiler/modules/test_file_scopes.py",
     "compiler/verify/test_rule_verification.py",
 }

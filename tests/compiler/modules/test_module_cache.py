@@ -32,7 +32,7 @@ def test_only_changed_files_are_parsed(project, monkeypatch, cache):
     assert project.write({"b": "const B = 5"}).run() == 6
     assert parsed == ["main.cell", "b.cell"]
     for entry in cache.iterdir():
-        entry.write_text(entry.read_text().replace("Const", "Damaged"))
+        entry.write_bytes(entry.read_bytes().replace(b"Const", b"Damaged"))
     assert project.run() == 6
     project.write({"b": "const B = )"})
     for _ in range(2):

@@ -1,0 +1,122 @@
+"""Seeded edits of a project. Most keep it valid, and the others must get the same errors."""
+
+import re
+from pathlib import Path
+
+from somac.frontend import nodes as n
+from somac.frontend.ast_walk import walk
+from somac.frontend.editions import edition_of
+from somac.frontend.parser import parse
+from somac.frontend.source import Source
+
+
+class Editor:
+    """Each public method returns a file of the project with its new text, or None."""
+
+    def __init__(self, folder, rng):
+        self._folder, self._rng = folder, rng
+        self._edition = edition_of(folder / "soma.toml")
+        self._trees = {}
+
+    def _nodes(self, kind, root=None):
+        if root is not None:
+            return [node for node in walk(root) if isinstance(node, kind)]
+        found = []
+        for file in sorted(self._folder.rglob("*.cell")):
+            key = file, file.read_text("utf-8")
+            if key not in self._trees:
+                self._trees[key] = parse(Source(str(file), key[1]), edition=self._edition).module
+            found += self._nodes(kind, self._trees[key]) if self._trees[key] else ()
+        return found
+
+    def _replace(self, nodes, change):
+        """Replace the text of one of some nodes by `change(text)`."""
+        if not nodes:
+            return None
+        span = self._rng.choice(nodes).span
+        text = span.source.text
+        return Path(span.source.path), text[: span.start] + change(span.text) + text[span.end :]
+
+    def _in_handlers(self, kind, handlers=None):
+        handlers = self._nodes(n.Handler) if handlers is None else handlers
+        return [node for handler in handlers for node in self._nodes(kind, handler.body)]
+
+    def _helpers(self):
+        """Return the handlers whose name another file calls."""
+        calls = {(x.name, x.span.source.path) for x in self._nodes(n.Call | n.Method)}
+        return [
+            handler
+            for handler in self._nodes(n.Handler)
+            if any(
+                name == handler.name and path != handler.span.source.path for name, path in calls
+            )
+        ] or self._nodes(n.Handler)
+
+    def literal(self):
+        return self._replace(self._in_handlers(n.Int), lambda text: f"({text} + 1)")
+
+    def statement(self):
+        return self._replace(
+            self._in_handlers(n.ExprStmt | n.Require | n.Later | n.Emit), lambda _: ""
+        )
+
+    def body(self):
+        bodies = [handler.body for handler in self._nodes(n.Handler)]
+        return self._replace(bodies, lambda _: '{ fail(500, "removed") }')
+
+    def helper(self):
+        added = self._rng.choice(["print(1)", "random()", "let unused = 1"])
+        return self._replace([x.body for x in self._helpers()], lambda x: f"{{\n{added}\n{x[1:]}")
+
+    def lines(self):
+        return self._replace(self._nodes(n.Handler | n.Cell), lambda text: f"// moved\n  {text}")
+
+    def handler(self):
+        added = f"on added_{self._rng.randrange(1000)}() {{ 1 }}\n"
+        return self._replace(
+            self._nodes(n.Handler), self._rng.choice([lambda _: "", added.__add__])
+        )
+
+    def query(self):
+        listed = [field for field in self._in_handlers(n.Field) if field.name == "values"]
+        return self._replace(listed, lambda text: f"({text} |> reverse)")
+
+    def record(self):
+        fields = [field for record in self._nodes(n.RecordFields) for field in record.fields]
+        added = self._rng.choice(["Int?", "Int = 1", 'String? [wire("Added")]'])
+        name = f"added_{self._rng.randrange(1000)}"
+        return self._replace(fields, lambda text: f"{name}: {added}, {text}")
+
+    def constant(self):
+        numbers = [x for const in self._nodes(n.Const) for x in self._nodes(n.Int, const)]
+        return self._replace(numbers, lambda text: f"{text}0")
+
+    def route(self):
+        return self._replace(self._nodes(n.Route), lambda text: re.sub('"$', '/moved"', text))
+
+    def policy(self):
+        bodies = [x.rows.body for x in self._nodes(n.Policy) if x.rows]
+        return self._replace(bodies, lambda _: '{ caller.user == "root" }')
+
+    def imports(self):
+        if not (uses := self._nodes(n.Use)):
+            return None
+        use = self._rng.choice(uses)
+        file, text = self._replace([use], lambda _: "")
+        return file, self._rng.choice([text, f"{use.span.text}\n{text}"])
+
+    def python(self):
+        if not (files := sorted(self._folder.glob("*.py"))):
+            return None
+        text = (file := self._rng.choice(files)).read_text("utf-8")
+        return file, re.sub(r"(?m)^((?:async )?def \w+\()", r"\1added, ", text)
+
+    def manifest(self):
+        text = (file := self._folder / "soma.toml").read_text("utf-8")
+        option = self._rng.choice(['types = "loose"', "docs = false", "unknown = 1"])
+        if "[serve]" not in text:
+            text += "\n[serve]\n"
+        return file, text.replace("[serve]\n", f"[serve]\n{option}\n")
+
+
+KINDS = [name for name in vars(Editor) if not name.startswith("_")]

@@ -1,0 +1,99 @@
+"""A cell's code is generated again if it depends on an edit in another file, however indirectly."""
+
+import sys
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+
+from somac.codegen import generate
+from somac.load import load
+from somac.manifest import Manifest
+from somac.resolve.code.callgraph import CallGraph
+from tests.compiler.edits.distant_edits import CASES
+from tests.compiler.edits.warm_and_cold import assert_equal, cold, warm
+
+
+def files_of_lib(outcome):
+    assert outcome.modules is not None, outcome.printed
+    return {name: text for name, text in outcome.modules.texts.items() if "lib" in name}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_an_edit_reaches_another_cell(name):
+    versions = []
+    for version in (1, 2, 1):
+        CASES[name].write(version)
+        versions.append(cold("main.cell"))
+        assert_equal(warm("main.cell"), versions[-1], f"in version {version}")
+    assert files_of_lib(versions[0]) != files_of_lib(versions[1])
+
+
+SUMMARIZED = """
+    BodyChecker._note_layout Code.replaced_fields EventAnalysis._events KeyMethods.begin_handler
+    ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.__init__
+    ProtectedFlow ProtectedFlow._protected ProtectedFlow._starts Signatures._anonymous
+    Signatures.is_called_indirectly StraightLineCode._predecessors WireOptions _FreshKeys
+    _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
+    _values batched_jobs client_handlers file_uses granted_statements has_links infer
+    internal_handlers isolated_cells plans_of rights_of
+"""
+"""These have their results in `somac/codegen/reuse/summaries.py`."""
+
+OF_USED_PARTS = """
+    BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
+    ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
+    Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies
+    _contested_names _costs_by_plans _defines_unique _field_type_ids _has_converging_cell _resolver
+    backfills_of batched_reads call_graph effects_of enforced_parts job_calls open_repetitions
+    pipelines_of policies_of property_table resolve stored_names tenant_of _parts_by_slot
+"""
+"""What these say of some code depends only on the declarations, and on the parts that it needs."""
+
+NEVER_CACHED = """
+    _IdFlow.__init__ _renamed_handlers _sends_events _slots_named_by_jobs id_sources
+    reads_request_url restricting_offers searched_messages
+"""
+"""Only `CellLowering.declarations` and the modules of the whole program use these."""
+
+
+class RecordedAnalyses(dict):
+    def __init__(self, names):
+        super().__init__()
+        self._names = names
+
+    def __contains__(self, analysis):
+        self._names.add(analysis.__name__)
+        return super().__contains__(analysis)
+
+    def get(self, analysis):
+        self._names.add(analysis.__name__)
+        return super().get(analysis)
+
+
+def recording(method, names):
+    def record(*args):
+        if (caller := sys._getframe(1).f_code).co_filename != CallGraph.steps.__code__.co_filename:
+            names.add(caller.co_qualname.partition(".<")[0])
+        return method(*args)
+
+    return record
+
+
+def test_all_that_lowering_reads_of_the_whole_program_has_been_reviewed():
+    """The names are those of analyses, and of functions that look at callers or at all code.
+
+    A new one may make cached code stale. Decide in which list it belongs, and add a case for it.
+    """
+    names = set()
+    with patch.multiple(
+        CallGraph,
+        callers=recording(CallGraph.callers, names),
+        reaching=recording(CallGraph.reaching, names),
+        bodies=property(recording(CallGraph.bodies.fget, names)),
+    ):
+        for case in CASES.values():
+            case.write(2)
+            program = load("main.cell").program
+            generate(replace(program, analyses=RecordedAnalyses(names)), Manifest())
+    assert sorted(names) == sorted(f"{SUMMARIZED} {OF_USED_PARTS} {NEVER_CACHED}".split())
