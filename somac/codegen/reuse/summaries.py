@@ -113,6 +113,7 @@ class Summaries:
         yield bool(routines.graph.callers(body)), id(body.root) in routines.inner
         yield routine.handler and is_server_hook(program, routine.handler)
         yield is_in_condition(routines, body), id(body.root) in self.bounded
+        yield id(body.root) in self._pipelines.with_indexed_alternatives
         yield id(body.root) in self._batched, body.root.span.source in program.migration_files
         for call in calls(routine.nodes):
             yield with_own_values(program, body, "", call.name, call.args)

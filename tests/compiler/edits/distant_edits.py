@@ -219,6 +219,11 @@ CASES = {
         "cell type Point { x: «Int|String» }\n"
         + route("1", rest="memory { points: Map<Int, Point> [persistent, public] }"),
     ),
+    "a caller becomes a download": Case(
+        OWNED.replace("caller.user", "caller.user || row.id == caller.claims.id")
+        % "on n(id: Int) { rows.values |> filter(r => r.id == id) |> take(5) |> len() }",
+        route('«[Lib.n(1)]|stream_jsonl([Lib.n(1)], "n.jsonl")»').replace("public", "user"),
+    ),
     "a policy of another cell changes": Case(
         'cell Lib { on some() [GET "/some", user] { notes.values |> take(5) } }',
         "cell type Note { a: String, b: String }\n"

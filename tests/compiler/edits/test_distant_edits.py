@@ -30,7 +30,7 @@ def test_an_edit_reaches_another_cell(name):
 
 
 SUMMARIZED = """
-    BodyChecker._note_layout Code.replaced_fields EventAnalysis._events KeyMethods.begin_handler
+    BodyChecker._note_layout Code.replaced_fields sent_events KeyMethods.begin_handler
     ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.__init__
     ProtectedFlow ProtectedFlow._protected ProtectedFlow._starts Signatures._anonymous
     Signatures.is_called_indirectly StraightLineCode._predecessors WireOptions _FreshKeys
@@ -96,4 +96,4 @@ def test_all_that_lowering_reads_of_the_whole_program_has_been_reviewed():
             case.write(2)
             program = load("main.cell").program
             generate(replace(program, analyses=RecordedAnalyses(names)), Manifest())
-    assert sorted(names) == sorted(f"{SUMMARIZED} {OF_USED_PARTS} {NEVER_CACHED}".split())
+    assert names == set(f"{SUMMARIZED} {OF_USED_PARTS} {NEVER_CACHED}".split())
