@@ -210,6 +210,20 @@ def test_idle_connections_end_silently() -> None:
     run(test)
 
 
+def test_a_connection_after_a_time_without_any_has_its_full_timeout() -> None:
+    async def test() -> None:
+        async with serving(limits=ServeLimits(request_seconds=5, idle_seconds=5)) as server:
+            await trio.sleep(20)
+            client = server.client()
+            await trio.sleep(1)
+            assert await client.json("GET", "/add/1/2") == {"result": 3}
+            begin = trio.current_time()
+            assert await client.ended() == b""
+            assert 4 < trio.current_time() - begin < 7
+
+    run(test)
+
+
 def test_a_running_handler_has_no_deadline() -> None:
     async def test() -> None:
         async with serving(limits=ServeLimits(request_seconds=1, idle_seconds=1)) as server:

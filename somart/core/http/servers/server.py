@@ -53,6 +53,7 @@ class HttpServer:
         self._reserved: dict[trio.CancelScope, None] = {}
         self._accepting = trio.CancelScope()
         self._all_gone = trio.Event()
+        self._reaper = trio.lowlevel.ParkingLot()
 
     def log_request(
         self, request: Request, response: Response, started: float, sender: str
@@ -165,6 +166,8 @@ class HttpServer:
     async def handle(self, stream: trio.abc.Stream) -> None:
         """Serve one connection until it closes."""
         self.site.queue.has_new_clients = True
+        if self._reaper.unpark():  # `now` has stood still while there were no connections
+            self.now = trio.current_time()
         pipe = pipe_for(stream, self._poller)
         connection = HttpConnection(self, pipe)
         try:
@@ -258,6 +261,8 @@ class HttpServer:
     async def _reap(self) -> None:
         """Periodically cancel the connections whose deadline has passed."""
         while True:
+            if not self._connections:
+                await self._reaper.park()
             await trio.sleep(self.limits.reap_seconds)
             now = trio.current_time()
             late = now - self.now - self.limits.reap_seconds
