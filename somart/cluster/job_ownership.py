@@ -47,6 +47,11 @@ class ClusterJobOwnership:
             self._engine.halted,
         )
 
+    def is_sole(self) -> bool:
+        """Return whether this node is the only member, and already owns every job."""
+        core = self._core
+        return len(core.membership.members) == 1 and core.schedules.leads and self._is_caught_up()
+
     def leader(self) -> str:
         """Return the id of the node that orders strong transactions, or "" if none is known."""
         fence = self._engine.sequencer.fence()

@@ -87,6 +87,8 @@ class JobDispatcher:
         self._failing: dict[TableHandle, str] = {}
         """The tables that could not be read last time, with the error."""
         self._view: Hashable = None
+        self._polls_cluster = False
+        """Whether the view may change without a commit that would wake the dispatcher."""
         self._changed: trio.Event | None = None
         self._stopping = False
         self._stop_requested: trio.Event | None = None
@@ -197,6 +199,8 @@ class JobDispatcher:
         if now < self._last_update - limits.CLOCK_BACK_MS or view != self._view:
             self._search_again()
         self._last_update, self._view = now, view
+        if ownership is not None:
+            self._polls_cluster = state != ACCEPTING or not ownership.is_sole()
         if self._deferred is not None:
             for ref in self._deferred.take(monotonic()):  # the job is read after its attempt
                 self._ledger_of(ref).changed(AttemptLedger.key_of(ATTEMPT, ref))
@@ -286,10 +290,10 @@ class JobDispatcher:
         while True:
             self._changed = trio.Event()
             await self._update()
-            updated.unpark_all()
             while not self._queue.make_ready(self._now(), limits.HINTS_PER_TURN):
                 await yield_to_requests()
             self._start_due(nursery)
+            updated.unpark_all()  # now, since the store may fail right after a claim
             with trio.move_on_after(self._seconds_left()):
                 await self._changed.wait()
 
@@ -322,7 +326,7 @@ class JobDispatcher:
     def _seconds_left(self) -> float:
         if self._has_more_to_read():
             return 0
-        longest = limits.CLOCK_SECONDS if self._job_owner is None else limits.JOB_DUTY_SECONDS
+        longest = limits.JOB_DUTY_SECONDS if self._polls_cluster else limits.CLOCK_SECONDS
         if self._failing:
             longest = min(longest, limits.CALL_RETRY_SECONDS)
         if self._deferred is not None:
@@ -341,8 +345,13 @@ class JobDispatcher:
         while True:
             self._start_duties(nursery)
             await trio.sleep(limits.JOB_DUTY_SECONDS)
-            if not any(maintenance.may_have_duties for maintenance in self._maintenances.values()):
+            while not self._may_have_duties():
                 await updated.park()
+
+    def _may_have_duties(self) -> bool:
+        """Return whether a duty is due, or may become due before the next change is read."""
+        awaits_deadline = any(keeper.awaits_deadline for keeper in self._maintenances.values())
+        return awaits_deadline or bool(self._queue.running) or any(self._due_duties())
 
     def _start_duties(self, nursery: trio.Nursery) -> None:
         for running in self._running.values():

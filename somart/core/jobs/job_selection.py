@@ -88,6 +88,9 @@ class JobOwnership(Protocol):
     def view(self) -> Hashable:
         """Return a value that changes whenever the other results may have."""
 
+    def is_sole(self) -> bool:
+        """Return whether this node is the only member, and already owns every job."""
+
     def leader(self) -> str:
         """Return the id of the node that orders strong transactions, or "" if none is known."""
 

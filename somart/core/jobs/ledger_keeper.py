@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ..base import limits
 from ..txn.outbox.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT
-from .attempt_ledger import ACCEPTING, AttemptLedger
+from .attempt_ledger import ACCEPTING, STOPPED, AttemptLedger
 from .runner_lease import RunnerLease, RunnerMonitor
 from .transactions import commit
 
@@ -41,9 +41,11 @@ class LedgerMaintenance:
         return self.lease.state == ACCEPTING and not self._leader_takes_all
 
     @property
-    def may_have_duties(self) -> bool:
-        """Whether `duties` should be asked regularly."""
-        return self.ledger.is_shared or bool(self.ledger.attempts or self.finished_elsewhere)
+    def awaits_deadline(self) -> bool:
+        """Whether time alone can add to `duties`: a lease ages, or a runner stays silent."""
+        runners = self.ledger.runners.values()
+        is_doubtful = any(row.challenged or row.state == STOPPED for row in runners)
+        return is_doubtful or bool(self.ledger.attempts)
 
     def observe_leader(self, leader: str) -> bool:
         """Note the cluster's leader, and return whether `may_claim` has changed.

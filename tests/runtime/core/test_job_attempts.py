@@ -16,6 +16,7 @@ import trio.testing
 
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT
+from somart.core.jobs import dispatcher
 from somart.core.jobs.job_admin import list_jobs
 from somart.core.jobs.job_selection import OutboxSelection
 from somart.core.operations.status.node_overview import state_of
@@ -252,6 +253,30 @@ def test_a_partitioned_node_releases_its_slot_before_another_takes_it(run):
         await cluster.drained()
         assert (cluster.ends, len(cluster.requests), cluster.most) == (once(ids), 2, 1)
 
+    run(body, source("at_once 1"))
+
+
+def test_a_node_that_cannot_read_its_own_claim_releases_its_slot_in_time(run, monkeypatch):
+    claim_jobs = dispatcher.claim_jobs
+
+    async def lost(*_args, **_options):
+        await trio.sleep_forever()
+
+    async def claim_and_lose_the_store(app, outboxes, requests):
+        monkeypatch.setattr(dispatcher, "claim_jobs", claim_jobs)
+        for outbox in outboxes.values():
+            outbox.maintenance.ledger.update = lost
+        verdicts = await claim_jobs(app, outboxes, requests)
+        NODE.get().network.call = lost
+        return verdicts
+
+    async def body(cluster):
+        cluster.seconds = 20
+        ids = await cluster.submit(1)
+        await cluster.drained()
+        assert (cluster.ends, len(cluster.requests), cluster.most) == (once(ids), 2, 1)
+
+    monkeypatch.setattr(dispatcher, "claim_jobs", claim_and_lose_the_store)
     run(body, source("at_once 1"))
 
 

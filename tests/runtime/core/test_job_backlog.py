@@ -59,6 +59,9 @@ class Ownership:
     def view(self):
         return self.dead
 
+    def is_sole(self):
+        return False
+
     def leader(self):
         return ""
 

@@ -137,6 +137,9 @@ class Alone:
     def view(self) -> int:
         return 1
 
+    def is_sole(self) -> bool:
+        return True
+
     def leader(self) -> str:
         return ""
 
