@@ -149,6 +149,7 @@ class ClusterNode:
         self._decommission: Decommission | None = None
         self._event_logger = ClusterEventLogger(self.id, self._cluster_view, self._log)
         self._wakeup_event = trio.Event()
+        self._membership_changed = trio.lowlevel.ParkingLot()
         self._running = trio.CancelScope()
 
     def _create_coordinator(self, spec: ProgramSpec) -> Coordinator | None:
@@ -223,6 +224,7 @@ class ClusterNode:
     def changed(self, change: Change) -> None:
         """Log a membership change, and stop if another process has taken over this node's id."""
         self._event_logger.changed(change)
+        self._membership_changed.unpark_all()
         if isinstance(change, Superseded):
             self.stop()
 
@@ -268,8 +270,15 @@ class ClusterNode:
             if self._bus is not None:
                 self._bus.pump()
 
+    async def wait_for_peers(self) -> None:
+        """Return once the cluster has another member, which need not be alive."""
+        assert self.core is not None
+        while len(self.core.membership.members) < 2:
+            await self._membership_changed.park()
+
     async def _watch_consensus(self) -> None:
         """Record when strong memory was last writable, so that readiness outlasts an election."""
+        await self.wait_for_peers()
         while True:
             await trio.sleep(ELECTION_SECONDS / 4)
             if self.engine.log.service is not None and not self._consensus_problem():

@@ -309,7 +309,8 @@ class NodeDriver:
         service = self.log.service
         if service is None or self.engine.halted or self.log.is_paused:
             return at
-        if self._known_leader == service.node:
+        has_candidates = self.core.context.linked or service.raft.has_followers
+        if self._known_leader == service.node and has_candidates:
             at = min(at, self._autopilot_at)
         return min(at, max(service.wakeup(), self._timeouts_deferred_until), self.log.retry_at)
 

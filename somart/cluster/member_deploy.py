@@ -80,6 +80,7 @@ class MemberDeploy:
         """Pass on the leadership whenever this node cannot serve and another can."""
         app, node = self._app, self._node
         with scope:
+            await node.wait_for_peers()
             while True:
                 await trio.sleep(limits.DEPLOY_POLL_SECONDS)
                 if (app.deploy.is_working and app.is_capable) or node.driver is None:

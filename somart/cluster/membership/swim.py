@@ -251,6 +251,7 @@ class Membership:
         """Handle a new link. `dialled` is the address if this node opened it."""
         now = self._begin_input()
         self._links[peer] = ""
+        self._schedule_gossip()
         member = self.members.get(peer)
         if member is not None:
             self._dial_targets.reached(peer, member.state.address)
@@ -616,7 +617,11 @@ class Membership:
 
     def _enqueue_gossip(self, id: str) -> None:
         self._gossip_queue.add(id)
-        if not self._gossip_scheduled:
+        self._schedule_gossip()
+
+    def _schedule_gossip(self) -> None:
+        """Start a round as soon as allowed, if there are updates and a link to send them on."""
+        if self._gossip_queue and self._links and not self._gossip_scheduled:
             self._gossip_scheduled = True
             self.timers.add(max(self._next_gossip_at, self._now()), self._gossip)
 
@@ -628,9 +633,8 @@ class Membership:
             updates = self.updates_for(peer)
             if updates:
                 self._outputs.append(Send(peer, Gossip(updates)))
-        self._gossip_scheduled = bool(self._gossip_queue)
-        if self._gossip_scheduled:
-            self.timers.add(self._next_gossip_at, self._gossip)
+        self._gossip_scheduled = False
+        self._schedule_gossip()
 
     def _notify_if_gone(self, peer: str) -> None:
         """Send a peer not marked alive its own state, so it can refute it, and this node's."""
