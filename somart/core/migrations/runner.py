@@ -112,12 +112,22 @@ async def run_migrations(
                 on_fenced(error)
                 nursery.cancel_scope.cancel()
 
-        for runner in runners:
-            nursery.start_soon(until_fenced, runner.watch)
+        nursery.start_soon(until_fenced, partial(_watch, runners))
         if gate is not None:
             await gate()
         for runner in runners:
             nursery.start_soon(until_fenced, runner.keep_working)
+
+
+async def _watch(runners: list[CellRunner]) -> None:
+    """Poll for as long as anything can change. Raises WrongVersion.
+
+    The cells take turns, since concurrent polls would each open a connection to PostgreSQL.
+    """
+    while watched := [runner for runner in runners if runner.may_change]:
+        await trio.sleep(limits.MIGRATION_POLL_SECONDS)
+        for runner in watched:
+            await runner.poll_if_due()
 
 
 def _runners(app: MigrationHost, log: Log) -> list[CellRunner]:
@@ -158,6 +168,7 @@ class CellRunner:
         """The latest fence that this node has seen, or None before the first read."""
         self.progress: MigrationProgress | None = None
         self._progress_changed_at = -math.inf
+        self._polled_at = -math.inf
         self._logged_at = -math.inf
         self._logged_state: object = None
         self._recheck = False
@@ -201,19 +212,21 @@ class CellRunner:
 
     # --- watching ---------------------------------------------------------------------------------
 
-    async def watch(self) -> None:
-        """Poll for as long as anything can change. Raises WrongVersion."""
-        polled = trio.current_time()
-        while self._cell.is_shared or not self._is_finished:
-            await trio.sleep(limits.MIGRATION_POLL_SECONDS)
-            is_due = trio.current_time() - polled >= limits.MIGRATION_IDLE_POLL_SECONDS
-            if is_due or not self._is_finished or self._migrations.awaits_deploy(self._cell):
-                polled = trio.current_time()
-                await self.poll()
+    @property
+    def may_change(self) -> bool:
+        """Whether a poll can still find anything new."""
+        return self._cell.is_shared or not self._is_finished
+
+    async def poll_if_due(self) -> None:
+        """Poll during a migration or a deploy, and seldom otherwise. Raises WrongVersion."""
+        is_due = trio.current_time() - self._polled_at >= limits.MIGRATION_IDLE_POLL_SECONDS
+        if is_due or not self._is_finished or self._migrations.awaits_deploy(self._cell):
+            await self.poll()
 
     async def poll(self) -> None:
         """Read the fence and the progress, and report them. Store the fence if it is missing."""
         cell = self._cell
+        self._polled_at = trio.current_time()
         try:
             (fence, is_stored), rows = await hinted(self._app.engine, self._read)
             # An old node that merely lingers must not make the new ones repeat a backfill.

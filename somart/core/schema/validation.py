@@ -43,7 +43,7 @@ class Validation:
             began = trio.current_time()
             has_more = await self.step()
             took = trio.current_time() - began  # requests get at least as much time
-            is_quiet = all(one["state"] == "holds" for one in self._rules.summaries())
+            is_quiet = {one["state"] for one in self._rules.summaries()} <= {"holds", "validated"}
             pause = limits.VALIDATION_POLL_SECONDS * (5 if is_quiet else 1)
             await trio.sleep(took if has_more else max(pause, min(20 * took, 60)))
 

@@ -92,6 +92,7 @@ class PeerNetwork:
 
     async def run(self, listeners: list[trio.SocketListener]) -> None:
         """Accept and open links until cancelled."""
+        self._leadership.on_heartbeat = self._compare_nodes
         retrying = [RetryingListener(listener, self._log) for listener in listeners]
         async with trio.open_nursery() as nursery:
             nursery.start_soon(trio.serve_listeners, self._accept, retrying)
@@ -102,11 +103,11 @@ class PeerNetwork:
                     self._update(await self._leadership.live_reports(), nursery)
                 refreshed.set()
                 await trio.sleep(_REFRESH_SECONDS)
-                while not self._outdated.is_set():
-                    with trio.move_on_after(1):
-                        await self._outdated.wait()
-                    if self._listed != {node.id for node in self._leadership.nodes}:
-                        break
+                await self._outdated.wait()
+
+    def _compare_nodes(self) -> None:
+        if self._listed != {node.id for node in self._leadership.nodes}:
+            self._outdated.set()
 
     def _update(self, reports: Sequence[tuple[int, str, str]], nursery: trio.Nursery) -> None:
         self._listed = {node for node, _, _ in reports}

@@ -146,6 +146,7 @@ class Leadership:
         self._log = log
         self.loops = LoopHealth()
         self.is_capable: Callable[[], bool] = lambda: True
+        self.on_heartbeat: Callable[[], None] = lambda: None
         self._beating = trio.Lock()
         self.me = LiveNode(secrets.randbits(62) + 1, name, address, 0)
         self.nodes = [self.me]
@@ -210,6 +211,7 @@ class Leadership:
         self._report = report
         self.nodes = [LiveNode(*row[:4]) for row in rows]
         self.me = next(node for node in self.nodes if node.id == me.id)
+        self.on_heartbeat()
         leases = (Lease(LiveNode(*row[:4]), *row[4:]) for row in rows if row[4] is not None)
         lease = self.lease = next(leases, None)
         self._leads_until = 0.0

@@ -10,7 +10,7 @@ import trio
 from ....core.base import limits
 from ....core.errors import SomaError
 from ..batches.locks import table_lock
-from ..connections.connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement
+from ..connections.connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement, ints
 from ..layout.lock_schema import RELEASE_TRIGGER
 from ..layout.schema import PRIMARY_KEYS, VISIBLE
 from ..layout.table import PostgresTable
@@ -18,6 +18,12 @@ from .index_maintenance import IndexMaintenance
 
 _PAGE = 1_000
 _EXPIRED = "table_id = $1 and expires > 0 and expires <= $2"
+_WITH_EXPIRED = f"""
+select t.id from unnest($1::int[]) t(id), lateral (
+    select from soma.rows where table_id = t.id and expires > 0 and expires <= $2
+    order by expires limit 1
+) oldest where {GUARD}
+"""
 _DELETE_EXPIRED = f"""
 with deleted as (
     delete from soma.rows
@@ -72,16 +78,14 @@ class Maintenance:
 
     async def _sweep(self) -> bool:
         """Delete a page of each table's expired rows, and return whether there are more."""
-        has_more = False
-        for table in self._tables.values():
-            params = table.id, self._clock()
-            any_row = f"select from soma.rows where {_EXPIRED} and {GUARD}"
-            any_row += " order by expires limit 1"
-            if (
-                table.rules.ttl is not None
-                and (await self._pool.run(Statement(any_row, params)))[0]
-            ):
-                has_more |= (await self._locked(table, _DELETE_EXPIRED, *params))[0][0] == _PAGE
+        expiring = {
+            table.id: table for table in self._tables.values() if table.rules.ttl is not None
+        }
+        has_more, now = False, self._clock()
+        (outdated,) = await self._pool.run(Statement(_WITH_EXPIRED, (ints(list(expiring)), now)))
+        for (table_id,) in outdated:
+            deleted = await self._locked(expiring[table_id], _DELETE_EXPIRED, table_id, now)
+            has_more |= deleted[0][0] == _PAGE
         if not has_more:
             await self._pool.execute(PRIMARY_KEYS)
             if not all(table.has_release_gate for table in self._tables.values()):
