@@ -170,7 +170,8 @@ class Cluster:
         voters = sorted(node.name for node in self.nodes)
         for node in self.nodes:
             wait_until(
-                lambda node=node: node.status()["consensus"]["voters"] == voters, f"{voters} vote"
+                lambda node=node: sorted(node.status()["consensus"]["voters"]) == voters,
+                f"{voters} vote",
             )
 
 

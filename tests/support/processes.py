@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 from functools import cache
 from pathlib import Path
 
@@ -74,6 +75,10 @@ class Process:
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
+
+    def cpu_seconds(self):
+        """Read the process's CPU clock, which is more precise than the ticks in /proc."""
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
     def stop(self, seconds=WAIT_SECONDS, *, by=signal.SIGTERM):
         """Ask the process to end, and return its exit code."""
