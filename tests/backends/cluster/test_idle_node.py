@@ -7,6 +7,8 @@ and the sweeps of every half minute exceed them, so the tests wait for a period 
 import re
 import sys
 import time
+from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -42,20 +44,23 @@ def run_job(node, key):
 
 
 def wake_ups(node):
-    """Return how often the threads of a node have waited so far."""
-    statuses = Path(f"/proc/{node.process.pid}/task").glob("*/status")
-    counts = (re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", one.read_text()) for one in statuses)
-    return sum(int(count[1]) for count in counts)
+    """Return how often each thread has waited so far. A sum would fall when a thread ends."""
+    waits = Counter()
+    for thread in Path(f"/proc/{node.process.pid}/task").iterdir():
+        with suppress(OSError):  # it has just ended
+            status = (thread / "status").read_text()
+            waits[thread] = int(re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", status)[1])
+    return waits
 
 
 def wait_for_rate(count, most):
-    """Wait for a period in which `count()` grows by at most `most` a second."""
+    """Wait for a period in which the Counter from `count` grows by at most `most` a second."""
     rates = []
 
     def is_within_bound():
         began, before = time.monotonic(), count()
         time.sleep(PERIOD_SECONDS)
-        rates.append((count() - before) / (time.monotonic() - began))
+        rates.append((count() - before).total() / (time.monotonic() - began))
         return 0 < rates[-1] <= most
 
     wait_until(is_within_bound, lambda: f"at most {most} a second, but there were {rates}")
@@ -74,7 +79,7 @@ def test_an_idle_node_on_postgres_only_polls_and_sends_heartbeats(
     tmp_path, postgres_server, database_url
 ):
     def statements():
-        return len(re.findall(r"LOG:  (?:statement:|execute )", postgres_server.log()))
+        return Counter(re.findall(r"LOG:  (?:statement:|execute )", postgres_server.log()))
 
     name = database_name(database_url)
     postgres_server.execute(f"alter database {name} set log_statement = 'all'")
