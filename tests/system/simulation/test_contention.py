@@ -30,6 +30,7 @@ async def load(stage, clients, milliseconds):
     end, calls = stage.world.now + milliseconds, [stage.call(*client) for client in clients]
     current = list(calls)
     while any(call.ended < 0 for call in current):
+        stage.world.after(0, lambda: None)  # new calls start only at an event, and a node may idle
         await stage.wait(1)
         for number, call in enumerate(current):
             if call.ended >= 0 and stage.world.now < end:
