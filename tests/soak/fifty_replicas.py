@@ -9,6 +9,7 @@ and CPU times. Fails unless booking continues and every node has all trades. It 
 
 import sys
 import tempfile
+import threading
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -41,9 +42,9 @@ def grow(cluster, size):
 
 def idle_rates(nodes):
     """Return the CPU milliseconds that each node uses in a second without requests."""
-    time.sleep(SETTLING_SECONDS)
+    threading.Event().wait(SETTLING_SECONDS)
     before = [node.cpu_seconds() for node in nodes]
-    time.sleep(IDLE_SECONDS)
+    threading.Event().wait(IDLE_SECONDS)
     used = [node.cpu_seconds() - then for node, then in zip(nodes, before, strict=True)]
     return [seconds * 1000 / IDLE_SECONDS for seconds in used]
 

@@ -55,16 +55,17 @@ def wake_ups(node):
 
 def wait_for_rate(count, most):
     """Wait for a period in which the Counter from `count` grows by at most `most` a second."""
-    rates = []
+    samples, rates = [], []
 
     def is_within_bound():
-        began, before = time.monotonic(), count()
-        time.sleep(PERIOD_SECONDS)
-        rates.append((count() - before).total() / (time.monotonic() - began))
+        samples.append((time.monotonic(), count()))
+        if len(samples) < 2:
+            return False
+        (began, before), (ended, after) = samples[-2:]
+        rates.append((after - before).total() / (ended - began))
         return 0 < rates[-1] <= most
 
-    wait_until(is_within_bound, lambda: f"at most {most} a second, but there were {rates}")
-    print(rates)
+    wait_until(is_within_bound, lambda: f"at most {most} a second: {rates}", pause=PERIOD_SECONDS)
 
 
 @pytest.mark.parametrize(("scale", "most"), [("", 3), (STRONG, 9)], ids=["standalone", "raft"])
