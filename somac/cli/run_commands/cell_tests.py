@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import signal
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -69,6 +70,7 @@ def watch_tests(tests: CellTestOptions) -> int:
 
     for name in ("api", "cell_tests.entry", "embedded"):  # or each run would import them again
         import_module(f"somart.{name}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it stops its child
     store = None
     while True:
         main, also = with_test_files(tests.path)
@@ -114,7 +116,13 @@ def _test_in_child(tests: CellTestOptions, loaded: LoadResult, store: ProgramSto
         return 0
 
     with gc_paused():
-        return with_deep_stack(prepare) or ForkedProcess(partial(with_deep_stack, runs[0])).wait()
+        if code := with_deep_stack(prepare):
+            return code
+        child = ForkedProcess(partial(with_deep_stack, runs[0]))
+    try:
+        return child.wait()
+    finally:  # a signal may have reached only the watcher
+        child.terminate()
 
 
 def _test(tests: CellTestOptions) -> int:

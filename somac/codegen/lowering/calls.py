@@ -78,7 +78,9 @@ def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
 
 
 def _suggestion(lowering: Lowering, name: str, piped: bool) -> str | None:
-    return None if piped else suggest(name, lowering.routines.program.handlers)
+    program = lowering.routines.program
+    # `check` has reported any misspelled name, and this code must not depend on all handlers.
+    return None if piped or program.has.checked_before_run else suggest(name, program.handlers)
 
 
 def handler_call(

@@ -42,10 +42,11 @@ def two_nodes(backend, folder, request):
     (program := folder / "main.cell").write_text(source)
     url = request.getfixturevalue("database_url") if backend == "postgres" else ""
     unlinked = ["--peer-listen", "off"] if url else []  # a link would announce the revocation
+    names = "ab" if url else "a"
     with ExitStack() as stack:
         nodes = [
             stack.enter_context(ServedNode(folder, name, url, *unlinked, program=program))
-            for name in ("ab" if url else "a")
+            for name in names
         ]
         yield nodes[0].wait_ready(), nodes[-1].wait_ready()
 

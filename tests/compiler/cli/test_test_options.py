@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -97,3 +99,24 @@ def test_watch_reruns_after_a_change(path: str, tmp_path: Path) -> None:
     finally:
         process.kill()
         process.communicate(timeout=30)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_stopped_watcher_leaves_no_test_running(tmp_path, number):
+    (tmp_path / "app.cell").write_text(
+        'cell A { on spin() { print("started")  while true { } } }\n'
+        "cell test T { rules { assert spin() == () } }"
+    )
+    command = [*SOMA, "test", "app.cell", "--watch"]
+    environment = os.environ | {"PYTHONUNBUFFERED": "1"}
+    with subprocess.Popen(
+        command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, start_new_session=True
+    ) as watcher:
+        try:
+            assert any(b"started" in line for line in watcher.stdout)
+            watcher.send_signal(number)
+            watcher.communicate(timeout=60)  # the pipe ends only once the child has ended too
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(watcher.pid, signal.SIGKILL)

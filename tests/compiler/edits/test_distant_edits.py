@@ -10,7 +10,7 @@ from somac.codegen import generate
 from somac.load import load
 from somac.manifest import Manifest
 from somac.resolve.code.callgraph import CallGraph
-from tests.compiler.edits.distant_edits import CASES
+from tests.compiler.edits.distant_edits import CASES, Case
 from tests.compiler.edits.warm_and_cold import assert_equal, cold, warm
 
 
@@ -27,6 +27,15 @@ def test_an_edit_reaches_another_cell(name):
         versions.append(cold("main.cell"))
         assert_equal(warm("main.cell"), versions[-1], f"in version {version}")
     assert files_of_lib(versions[0]) != files_of_lib(versions[1])
+
+
+def test_the_call_of_a_parameter_does_not_depend_on_similar_handlers():
+    case = Case(
+        "cell Lib { on apply_to(funk: Any) { funk(1) } }", "cell M { on «funky|other»() { 1 } }"
+    )
+    for version in (1, 2):
+        case.write(version)
+        assert_equal(warm("main.cell"), cold("main.cell"), f"in version {version}")
 
 
 SUMMARIZED = """
