@@ -32,6 +32,7 @@ async def goes_on(stage: Stage, staying: list[Machine]) -> None:
     """Those that stay are the group, and it writes and reads."""
     names = tuple(sorted(machine.name for machine in staying))
     await stage.until(lambda: all(tuple(map(member_of, stage.voters(m))) == names for m in staying))
+    await stage.until(lambda: not any(stage.member(m).engine.log.rejection() for m in staying))
     for number, machine in enumerate(staying):
         assert (await stage.ask(machine, "write", "k", number + 2)).status == OK
         assert (await stage.ask(machine, "read", "k")).result == number + 2

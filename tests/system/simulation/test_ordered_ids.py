@@ -143,6 +143,8 @@ def older(monkeypatch):
 def test_the_log_takes_over_after_an_upgrade_and_stays_apart_after_a_rollback(older):
     async def script(stage):
         last = stage.machines[-1]
+        # Without a block, a node would take its ids from its own region.
+        await stage.until(lambda: not stage.member(last).engine.shared.ids.is_awaiting_block)
         mixed = await draw(stage, stage.machines * 2)
         assert mixed != sorted(mixed)
         last.crash()
