@@ -135,6 +135,12 @@ def older(monkeypatch):
     def orders_ids(self, counter):
         return self._log._shared.node_id not in names and orders(self, counter)
 
+    def may_hand_over(self, name):
+        # In an upgrade they are members already, so the others must not form a cluster before them.
+        return hands_over(self, name) and len(self._log.service.raft.configuration.members()) == 3
+
+    hands_over = LogIds._may_hand_over
+    monkeypatch.setattr(LogIds, "_may_hand_over", may_hand_over)
     monkeypatch.setattr(VoterManager, "on_announcement", on_announcement)
     monkeypatch.setattr(LogIds, "orders_ids", orders_ids)
     return names
@@ -144,7 +150,8 @@ def test_the_log_takes_over_after_an_upgrade_and_stays_apart_after_a_rollback(ol
     async def script(stage):
         last = stage.machines[-1]
         # Without a block, a node would take its ids from its own region.
-        await stage.until(lambda: not stage.member(last).engine.shared.ids.is_awaiting_block)
+        allocators = [stage.member(machine).engine.shared.ids for machine in stage.machines]
+        await stage.until(lambda: not any(ids.is_awaiting_block for ids in allocators))
         mixed = await draw(stage, stage.machines * 2)
         assert mixed != sorted(mixed)
         last.crash()
