@@ -79,8 +79,9 @@ def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
 
 def _suggestion(lowering: Lowering, name: str, piped: bool) -> str | None:
     program = lowering.routines.program
-    # `check` has reported any misspelled name, and this code must not depend on all handlers.
-    return None if piped or program.has.checked_before_run else suggest(name, program.handlers)
+    # `check` has reported any misspelled handler, and this code must not depend on them all.
+    handlers = () if program.has.checked_before_run else program.handlers
+    return None if piped else suggest(name, handlers)
 
 
 def handler_call(

@@ -196,7 +196,7 @@ def test_the_events_recipe_reconnects_after_a_502(tmp_path: Path) -> None:
     recipe = (ROOT / "docs" / "recipes" / "events.md").read_text("utf-8")
     program, script = re.findall(r"^```(?:soma shop.cell|js)\n(.*?)^```$", recipe, re.M | re.S)
     (tmp_path / "shop.cell").write_text(program)
-    own = "var seen = [], showOrder = id => seen.push(id), loadOrders = () => seen.push('all');"
+    own = "var seen = [], showOrders = orders => seen.push(JSON.stringify(orders));"
     with (
         node(tmp_path / "data", program=[*SOMA, "serve", str(tmp_path / "shop.cell")]) as running,
         nginx_before(running, tmp_path) as port,
@@ -208,5 +208,5 @@ def test_the_events_recipe_reconnects_after_a_502(tmp_path: Path) -> None:
         page.add_script_tag(content=f"Math.random = () => 0; {own} {script}")
         page.wait_for_function("seen.length")
         assert page.evaluate(CALL, "/orders/a3") == 200
-        page.wait_for_function("seen.length > 1")
-        assert page.evaluate("seen") == ["all", "a3"]
+        page.wait_for_function("seen.at(-1).includes('a3')")
+        assert "a3" not in page.evaluate("seen[0]")
