@@ -48,7 +48,7 @@ def call(lowering: Lowering, node: n.Call) -> PyExpr:
         return _local_call(lowering, target, name, args, piped)
     if isinstance(target, VariantCall):
         return variant(lowering, target, name, args)
-    near = _suggestion(lowering, name, piped)
+    near = None if piped else suggest(name, lowering.routines.program.handlers)
     error = string(name) if near is None else f"{string(name)}, {string(near)}"
     return lowering.after(lowering.operands(args), lowering.fail(f"undefined_function({error})"))
 
@@ -73,15 +73,11 @@ def _local_call(
 
 def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
     """Return the `meant=` argument with a suggestion for an undefined function, or ""."""
-    near = _suggestion(lowering, name, piped)
-    return f", meant={string(near)}" if near is not None else ""
-
-
-def _suggestion(lowering: Lowering, name: str, piped: bool) -> str | None:
     program = lowering.routines.program
     # `check` has reported any misspelled handler, and this code must not depend on them all.
     handlers = () if program.has.checked_before_run else program.handlers
-    return None if piped else suggest(name, handlers)
+    near = None if piped else suggest(name, handlers)
+    return f", meant={string(near)}" if near is not None else ""
 
 
 def handler_call(
