@@ -266,7 +266,7 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
         return known
     # A program that is checked before it runs has passed already.
     diagnostics = () if program.has.checked_before_run else check(program, manifest, warns=False)
-    if any(one.severity is Severity.ERROR for one in diagnostics):
+    if any(diagnostic.severity is Severity.ERROR for diagnostic in diagnostics):
         return {}
     if not has_properties(program, manifest):
         return {}

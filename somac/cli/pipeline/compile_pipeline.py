@@ -203,7 +203,7 @@ def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilati
     from .program_store import Compilation, CompiledProgram
 
     cache_templates_in(TemplateCache())
-    cache = CellCache({key: cell for one in earlier for key, cell in one.cells.items()})
+    cache = CellCache({key: cell for version in earlier for key, cell in version.cells.items()})
     with progress("compiling"):
         modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
         is_served = unit.is_original and not (unit.origin and unit.origin.store.also)

@@ -211,8 +211,9 @@ def _fix_warnings(folder: FolderPrograms) -> list[Fix]:
     applied: list[Fix] = []
     for _ in range(limits.NESTING):
         contexts = filter(None, (folder.context(main, texts) for main in folder.mains))
-        found = _by_file(fix_of(x) for context in contexts for x in _fixable(context) if x.edits)
-        located = [(str(file), fix) for file, fixes in found.items() for fix in outermost(fixes)]
+        warnings = chain.from_iterable(map(_fixable, contexts))
+        by_file = _by_file(fix_of(warning) for warning in warnings if warning.edits)
+        located = [(str(file), fix) for file, fixes in by_file.items() for fix in outermost(fixes)]
         if not (safe := located and _without_new_errors(folder, texts, located)):
             break
         texts = _applied(texts, _by_file(safe))

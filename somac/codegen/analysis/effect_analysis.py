@@ -117,14 +117,14 @@ class EffectAnalysis:
 
     def of(self, routine: Routine, node: n.Node) -> RoutineEffect:
         """Return the effect of evaluating the subtree at `node`."""
-        found = self._known.get(id(node))
-        if found is None:
+        effect = self._known.get(id(node))
+        if effect is None:
             nodes = self._nodes(routine, node)
             acting = [self.single(routine, inner) for inner in nodes if type(inner) in _ACTING]
-            found = self._known[id(node)] = union(acting)
-            if not found.waits and any(map(self.query_waits, self._runs(routine, nodes))):
-                found = self._known[id(node)] = found._replace(waits=True)
-        return found
+            effect = self._known[id(node)] = union(acting)
+            if not effect.waits and any(map(self.query_waits, self._runs(routine, nodes))):
+                effect = self._known[id(node)] = effect._replace(waits=True)
+        return effect
 
     def _nodes(self, routine: Routine, root: n.Node) -> tuple[n.Node, ...]:
         if root is routine.body:

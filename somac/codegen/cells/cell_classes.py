@@ -342,7 +342,8 @@ class CellLowering:
             yield from (node for node in walk(root, _in_cell) if isinstance(node, n.Later))
 
     def _former_cells(self) -> list[str]:
-        homes = {self._stored.home(self.cell, one) for one in handlers_of(self.cell).values()}
+        handlers = handlers_of(self.cell).values()
+        homes = {self._stored.home(self.cell, handler) for handler in handlers}
         return sorted(homes - self._stored.cells.keys())
 
     def _former(self, member: n.Slot | n.Machine | n.Handler) -> str | None:
@@ -358,11 +359,11 @@ class CellLowering:
         return {**found, **({"shards": shards} if shards[1:] else {})}
 
     def _runtime_entries(self) -> list[RuntimeEntry] | None:
-        found = sections(self.cell, n.Runtime)
+        runtimes = sections(self.cell, n.Runtime)
         bare = any(not section.cells for section in sections(self.cell, n.Interior))
-        if not found and not bare:  # an interior without cells also makes `run` print the state
+        if not runtimes and not bare:  # an interior without cells also makes `run` print the state
             return None
-        return [entry for s in found for node in s.entries if (entry := _runtime_entry(node))]
+        return [entry for s in runtimes for node in s.entries if (entry := _runtime_entry(node))]
 
     def _slots(self) -> Iterator[Slot]:
         declared = [slot for memory in sections(self.cell, n.Memory) for slot in memory.slots]
@@ -631,7 +632,7 @@ class CellLowering:
 
     def _transition_hooks(self) -> Iterator[TransitionHook]:
         params = ("_from: str", "_to: str", "_id: str")
-        edges = (edge for one in sections(self.cell, n.Machine) for edge in one.transitions)
+        edges = (edge for machine in sections(self.cell, n.Machine) for edge in machine.transitions)
         for number, edge in enumerate(edges, 1):
             for keyword, body in (("guard", edge.guard), ("effect", edge.effect)):
                 if body is not None:

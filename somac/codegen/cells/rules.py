@@ -56,7 +56,7 @@ class RuleLowering:
         self._module, self._program, self._params = module, module.routines.program, params
         self._cell, self._stored = cell, stored_names(self._program)
         self.methods: list[tuple[Span, Method]] = []
-        self.specs = [spec_text(module, one) for one in (*self._invariants(), *self._rules())]
+        self.specs = [spec_text(module, spec) for spec in (*self._invariants(), *self._rules())]
 
     def _routine(self, root: n.Node) -> Routine | None:
         """Return the routine of a condition, unless evaluating it once more would have effects."""

@@ -34,7 +34,7 @@ class PythonTypes:
         self.cells = [c for c in own if is_plain_type(c) and not sections(c, n.Setting)]
         self._classes = {cell.name: routines.names.of(cell).class_name for cell in self.cells}
         # In the body of a cell's class, an attribute would hide the type of the same name.
-        taken = {name for one in routines.names.cells.values() for name in one.namer.taken}
+        taken = {name for cell in routines.names.cells.values() for name in cell.namer.taken}
         self.hidden = taken & {*self._classes.values(), *_SCALARS.values()}
 
     def of(self, kind: Type) -> str:
