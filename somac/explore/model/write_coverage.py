@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from somart.core.base.lazy_dataclass import Frozen
+from somart.core.model.workflow_spec import is_generated
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import child_fields, children, walk
@@ -100,8 +101,9 @@ class _Instrumenter:
             return node
         if body is None and id(node) in self._bodies:
             body = self._bodies[id(node)]
-            # A body that writes nothing is called for its value.
-            is_used = not self._writes[id(node)]
+            # A body that writes nothing is called for its value. A workflow's own helpers are
+            # exempt, because some run only after a fault, which no test can add.
+            is_used = not self._writes[id(node)] and not is_generated(body.name)
         if body is not None:
             match node:
                 case n.Block():

@@ -84,6 +84,19 @@ def test_a_write_whose_rejection_is_always_caught_is_not_covered():
 
 
 @pytest.mark.parametrize(
+    ("statement", "sentence"),
+    [
+        ("cash.set(id, 1)", "holds in "),
+        ('if sha256(id) == "0" { cash.set(id, -1) }', "no explored call completes"),
+    ],
+)
+def test_only_the_written_code_of_a_workflow_must_be_covered(statement, sentence):
+    handlers = f"workflow flow(id: String) {{ step resting: sleep 1h\n {statement} }}"
+    text = BANK.replace("HANDLERS", handlers).replace("RULE", "for n in cash { n >= 0 }")
+    assert finding(load_text(text, edition="2028").program).sentence.startswith(sentence)
+
+
+@pytest.mark.parametrize(
     ("handlers", "status"),
     [
         (f"on add(id: String) {{ {ADD} }}", "pass"),
