@@ -149,3 +149,14 @@ def test_a_job_ends_a_state_only_if_it_keeps_the_right_to_its_row(tmp_path, caps
     (tmp_path / "soma.toml").write_text(MANIFEST + '[verify.flow]\neventually = ["paid"]\n')
     assert invoke(["verify", "--strict", str(path)]) == code
     assert ("may lose access" in "".join(capsys.readouterr())) == bool(code)
+
+
+def test_a_check_is_one_problem_however_many_policies_may_switch_it_off(tmp_path, capsys):
+    more = """policy "titled" [read] for d in docs { d.title != "" }
+        on pin(id: Int) [POST "/pins", user] { later note(docs.has(id)) }
+        on note(exists: Bool) { print(exists) }"""
+    assert invoke(["verify", str(write(tmp_path, more))]) == 0
+    problems, _, properties = capsys.readouterr().out.partition("Properties")
+    assert problems.count("may switch off a check") == 1
+    assert "later note(docs.has(id))" in problems
+    assert properties.count("(enforced, see 1)") == 2
