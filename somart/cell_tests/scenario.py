@@ -84,7 +84,8 @@ class Scenario:
     def remarks(self, has_failed: bool) -> list[str]:
         """Return what has happened out of the test's sight, for its report."""
         exchange = self._client.last_exchange if has_failed and self._client else []
-        return [*exchange, *self._clock.job_errors.lines()]
+        warnings = self._clock.warnings if has_failed else []
+        return [*exchange, *self._clock.job_errors.lines(), *warnings]
 
     def check(self, value: Value) -> None:
         if not ops.truthy(value):

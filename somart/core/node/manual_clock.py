@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from .startup import BackgroundWork
 
 
-_RETRIED = "[later] warning: ", "  "
+_WARNING = "[later] warning: "
+_RETRIED = _WARNING, "  "
 """How the log begins the error of a job that will be retried, and its chain of calls."""
 
 
@@ -67,6 +68,7 @@ class TestClock:
         self._schedule: TimerSchedule | None = None
         self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
+        self._warnings: dict[str, None] = {}
         self._work: BackgroundWork | None = None  # until it is started
         self._start_failure = ""
 
@@ -74,6 +76,11 @@ class TestClock:
     def now(self) -> datetime:
         """The current time as handlers see it, in UTC."""
         return datetime.fromtimestamp(self._milliseconds / 1000, UTC)
+
+    @property
+    def warnings(self) -> list[str]:
+        """What a node would have logged about jobs that fail no test, such as a parked run."""
+        return list(self._warnings)
 
     def move(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0
@@ -161,8 +168,12 @@ class TestClock:
         if app.outboxes:
             from ..jobs.dispatcher import JobDispatcher
 
-            self._calls = JobDispatcher(app, self._complaints.append)
+            self._calls = JobDispatcher(app, self._complaints.append, log_warning=self._warn)
             self._calls.watch()
+
+    def _warn(self, line: str) -> None:
+        self._complaints.append(line)
+        self._warnings[line.removeprefix(_WARNING)] = None
 
     def _wall(self) -> int:
         return self._milliseconds

@@ -134,6 +134,24 @@ def test_intended_and_recovered_failures_pass(run_tests):
     ]
 
 
+@pytest.mark.parametrize(("status", "code"), [("done", 1), ("waiting", 0)])
+def test_only_a_failed_test_names_a_parked_run(run_tests, status, code):
+    exit_code, output = run_tests(f"""cell A {{
+        memory {{ offers: Map<Int, String> [persistent] }}
+        policy "own" for owner in offers {{ owner == caller.user }}
+        workflow offer(id: Int) [rows(offers)] {{ step waiting: sleep 1d }}
+        on make(req: Request) [POST "/offers", user] {{ offers.set(1, req.user)  offer(1) }}
+    }}
+    test "t" {{
+        as_user("ann")
+        make()
+        offers.set(1, "bob")
+        advance_clock(2d)
+        assert get_status(1) == "{status}"
+    }}""")
+    assert (exit_code, "of 'offer' is parked" in output) == (code, bool(code)), output
+
+
 def test_the_files_below_tests_are_found(run_tests, capsys):
     Path("tests/more").mkdir(parents=True)
     (passing := Path("tests/a.cell")).write_text('test "a" { assert two() == 2 }')
