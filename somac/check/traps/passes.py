@@ -112,8 +112,8 @@ def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iter
         # A more specific rule has the better advice.
         if not any(_overlap(general.span, specific.span) for specific in traps):
             traps.append(general)
-    for one in traps:
-        is_explained = one.span is not None and _line(one) in lines
-        is_cause = one.code == "A483"  # a block in place of a record leads to type errors
-        if one.severity is not Severity.NOTE and (is_cause or not is_explained):
-            yield one
+    for trap in traps:
+        is_explained = trap.span is not None and _line(trap) in lines
+        is_cause = trap.code == "A483"  # a block in place of a record leads to type errors
+        if trap.severity is not Severity.NOTE and (is_cause or not is_explained):
+            yield trap
