@@ -269,28 +269,28 @@ def test_only_results_that_matter_make_python_inconclusive(statements, status, r
 WRAPPED = f"""{PYTHON}
     on _wrapper(id: String) {{ _quote(id) }}
     on _outer(id: String) {{ _wrapper(id) }}
-    on _writer(id: String) {{ s.set(id, "asked")  _quote(id) }}"""
+    on writer(id: String) {{ n.set(id, 0)  _quote(id) }}
+    on ask(id: String) [outside] {{ _outer(id) }}"""
+DONE = "on ask_done(id: String, quote: Int) { n.set(id, min(%s, 1)) }"
+POLL = "on poll(id: String) { n.set(id, min(job_status(id)?.result ?? 0, 1)) }"
 
 
 @pytest.mark.parametrize(
-    ("handlers", "status"),
+    ("statements", "handler", "status"),
     [
-        ("on go(id: String) { _outer(id)  n.set(id, 1) }", "pass"),
-        ("on go(id: String) { n.set(id, 1)  _outer(id) }", "pass"),
-        ("on go(id: String) { n.set(id, min(_outer(id), 1)) }", "warning"),
-        ("on go(id: String) { n.set(id, min(_writer(id), 1)) }", "warning"),
-        ("on go(id: String) { n.set(id, min(ask(id), 1)) } on ask(id: String) { n.set(id, 0)  _quote(id) }", "warning"),
-        ("on go(id: String) { n.set(id, 1)  later mail(id) } on mail(id: String) [outside] { _outer(id) }", "pass"),
-        ("""on go(id: String) { later ask(id) } on ask(id: String) [outside] { _outer(id) }
-            on ask_done(id: String, quote: Int) { n.set(id, 1) }""", "pass"),
-        ("""on go(id: String) { later ask(id) } on ask(id: String) [outside] { _outer(id) }
-            on ask_done(id: String, quote: Int) { n.set(id, min(quote, 1)) }""", "warning"),
-        ("""on go(id: String) { later ask(id) [unique id] } on ask(id: String) [outside] { _outer(id) }
-            on poll(id: String) { n.set(id, min(job_status(id)?.result ?? 0, 1)) }""", "warning"),
+        ("_outer(id)  n.set(id, 1)", "", "pass"),
+        ("n.set(id, 1)  _outer(id)", "", "pass"),
+        ("n.set(id, min(_outer(id), 1))", "", "warning"),
+        ("n.set(id, min(writer(id), 1))", "", "warning"),
+        ("n.set(id, 1)  later ask(id)", "", "pass"),
+        ("later ask(id)", DONE % "1", "pass"),
+        ("later ask(id)", DONE % "quote", "warning"),
+        ("later ask(id) [unique id]", POLL, "warning"),
     ],
-)  # fmt: skip
-def test_a_python_result_that_helpers_pass_on_matters_only_if_it_is_used(handlers, status, search):
-    [finding] = (result for result in search(f"{WRAPPED} {handlers}", states=30) if result.prop)
+)
+def test_a_returned_python_result_matters_only_if_it_is_used(statements, handler, status, search):
+    findings = search(f"{WRAPPED} on go(id: String) {{ {statements} }} {handler}", states=30)
+    [finding] = (finding for finding in findings if finding.prop)
     assert finding.status == status, finding
     assert ("may depend on the Python function" in finding.sentence) == (status == "warning")
 
