@@ -220,7 +220,10 @@ class AccessProver:
                     f"a hidden row of `{check.read.slot.name}` may change a value that is passed to"
                     " a job or a later step"
                 )
-            obstacle = Obstacle("unmodelled", message, check.condition.span, handler=name)
+            span = check.condition.span
+            if check.entry.handler and span == check.entry.root.span:  # the whole call is compared
+                span = check.entry.handler.span
+            obstacle = Obstacle("unmodelled", message, span, handler=name)
             cut = outcome.obstacle
             obstacle = replace(
                 obstacle, is_cut_short=cut.is_cut_short, is_over_budget=cut.is_over_budget

@@ -160,3 +160,13 @@ def test_a_check_is_one_problem_however_many_policies_may_switch_it_off(tmp_path
     assert problems.count("may switch off a check") == 1
     assert "later note(docs.has(id))" in problems
     assert properties.count("(enforced, see 1)") == 2
+
+
+def test_a_warning_about_a_whole_call_is_at_its_handler(tmp_path, capsys):
+    more = """on find(id: Int) -> String? { docs[id]?.title ?? board["default"] }
+        on mine(id: Int) -> String? [GET "/mine", user]
+        {
+            find(id)
+        }"""
+    invoke(["verify", str(write(tmp_path, more))])
+    assert "  on mine(id: Int)" in capsys.readouterr().out
