@@ -32,6 +32,8 @@ COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     "<=": ops.le,
     ">=": ops.ge,
 }
+_PARKED_RUNS_MAX = 3
+"""How many parked runs the report of a failed test names."""
 
 
 def compares(op: str, left: Value, right: Value) -> bool:
@@ -84,8 +86,8 @@ class Scenario:
     def remarks(self, has_failed: bool) -> list[str]:
         """Return what has happened out of the test's sight, for its report."""
         exchange = self._client.last_exchange if has_failed and self._client else []
-        warnings = self._clock.warnings if has_failed else []
-        return [*exchange, *self._clock.job_errors.lines(), *warnings]
+        parked = self._clock.parked_runs[:_PARKED_RUNS_MAX] if has_failed else []
+        return [*exchange, *self._clock.job_errors.lines(), *parked]
 
     def check(self, value: Value) -> None:
         if not ops.truthy(value):

@@ -14,6 +14,7 @@ from ..context.job_context import ERROR_OBSERVER
 from ..errors import SomaError
 from ..executor.row_bounds import assert_row_bounds
 from ..std.times.clock import ClockOverride
+from ..txn.outbox.job_failures import LOST_ACCESS
 from .doubles import Doubles
 from .job_errors import JobErrors
 
@@ -68,7 +69,7 @@ class TestClock:
         self._schedule: TimerSchedule | None = None
         self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
-        self._warnings: dict[str, None] = {}
+        self._parked: list[str] = []
         self._work: BackgroundWork | None = None  # until it is started
         self._start_failure = ""
 
@@ -78,9 +79,9 @@ class TestClock:
         return datetime.fromtimestamp(self._milliseconds / 1000, UTC)
 
     @property
-    def warnings(self) -> list[str]:
-        """What a node would have logged about jobs that fail no test, such as a parked run."""
-        return list(self._warnings)
+    def parked_runs(self) -> list[str]:
+        """A message for each run that was parked because its user has lost access."""
+        return list(self._parked)
 
     def move(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0
@@ -168,12 +169,8 @@ class TestClock:
         if app.outboxes:
             from ..jobs.dispatcher import JobDispatcher
 
-            self._calls = JobDispatcher(app, self._complaints.append, log_warning=self._warn)
+            self._calls = JobDispatcher(app, self._complaints.append)
             self._calls.watch()
-
-    def _warn(self, line: str) -> None:
-        self._complaints.append(line)
-        self._warnings[line.removeprefix(_WARNING)] = None
 
     def _wall(self) -> int:
         return self._milliseconds
@@ -203,6 +200,8 @@ class TestClock:
             self._wake_timeouts()
         self._milliseconds = end
         for line in self._complaints:
+            if line.endswith(LOST_ACCESS):
+                self._parked.append(line.removeprefix(_WARNING))
             if not line.startswith(_RETRIED):
                 errors.append(line)
             elif not UNDER_TEST.get():  # `soma test` reports `job_errors` instead
