@@ -6,13 +6,11 @@ the rule's slice has `pay` and `order`. It is the fixed point of "writes a slot 
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.row_rules import change_of
 from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
@@ -21,7 +19,8 @@ from ...resolve.access.rights import is_exempt
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.effects import Operation, effects_of
-from ...resolve.code.jobs import is_unique, job_calls, job_targets
+from ...resolve.code.jobs import job_targets
+from .result_flow import used_results
 
 STATES = "#states"
 """A pseudo slot name that stands for all state machines."""
@@ -87,7 +86,6 @@ class Slicer:
         self._graph = call_graph(program)
         self._effects = effects_of(program)
         self._jobs = job_targets(program)
-        self._read_jobs = _jobs_with_read_results(program)
         self._python = {id(body.root): self._python_results(body) for body in self._graph.bodies}
         bodies = [body for body in self._graph.bodies if body.cell.kind in LIVE_KINDS]
         self._rules = [body for body in bodies if body.kind == "rule"]
@@ -183,40 +181,6 @@ class Slicer:
 
     def _python_results(self, body: Body) -> list[str]:
         """Return the impure Python functions whose results `body` or its job callbacks use."""
-        blocks = (node for node in self._graph.resolution.nodes(body) if isinstance(node, n.Block))
-        statements = [statement for block in blocks for statement in block.statements[:-1]]
-        # The last statement is the result, so the callers decide whether it is used.
-        unused = _values([*statements, *_last_statement(body)])
-        used = [edge.callee for edge in self._graph.steps(body) if id(edge.node) not in unused]
-        used += self._read_jobs[id(body.root)]
-        sources = self._graph.reachable(used, self._result_callees)
+        sources = used_results(self._graph.program)[id(body.root)]
         operations = self._effects.in_bodies(sources, Effect.PYTHON)
         return [operation.name for operation in operations if operation.effects & Effect.SEND]
-
-    def _result_callees(self, body: Body) -> list[Body]:
-        """Return the handlers whose result the last statement of `body` passes on."""
-        results = _values(_last_statement(body))
-        return [edge.callee for edge in self._graph.steps(body) if id(edge.node) in results]
-
-
-def _jobs_with_read_results(program: Program) -> defaultdict[int, list[Body]]:
-    """Map the id of each body's root to its jobs whose result a callback or `job_status` reads."""
-    polls = effects_of(program).in_bodies(call_graph(program).bodies, Effect.READ_JOBS)
-    jobs: defaultdict[int, list[Body]] = defaultdict(list)
-    for call in job_calls(program):
-        done = call.done
-        is_received = done and done.params and n.Name(done.params[-1]) in walk(done.root)
-        if call.callee and (is_received or (polls and is_unique(call.node))):
-            jobs[id(call.caller.root)].append(call.callee)
-    return jobs
-
-
-def _last_statement(body: Body) -> Sequence[n.Node]:
-    """Return the statement that gives a handler its result, if there is one."""
-    return body.root.statements[-1:] if isinstance(body.root, n.Block) else ()
-
-
-def _values(statements: Iterable[n.Node]) -> set[int]:
-    """Return the ids of the expressions that are whole statements, with or without `try`."""
-    values = (statement.value for statement in statements if isinstance(statement, n.ExprStmt))
-    return {id(value.body if isinstance(value, n.Try) else value) for value in values}

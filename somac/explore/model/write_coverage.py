@@ -14,16 +14,16 @@ from dataclasses import replace
 from typing import Any
 
 from somart.core.base.lazy_dataclass import Frozen
-from somart.core.model.workflow_spec import is_generated
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import child_fields, children, walk
+from ...frontend.ast_walk import child_fields, walk
 from ...frontend.program import LIVE_KINDS, Program
 from ...frontend.source import Span
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.effects import effects_of
 from ...resolve.data_flow.rule_reads import PASSED
+from .influence import Influence
 from .slicing import slots_written
 
 Written = frozenset[str]
@@ -53,13 +53,8 @@ class _Instrumenter:
         self._graph = graph = call_graph(program)
         bodies = [body for body in graph.bodies if body.cell.kind in LIVE_KINDS]
         self._bodies = {id(body.root): body for body in self._running(program, bodies)}
-        self._writes = {root: self._written(body, body.root) for root, body in self._bodies.items()}
-        checks = (
-            node for body in bodies for node in walk(body.root) if isinstance(node, n.Require)
-        )
-        errors = (part for check in checks for part in children(check)[1:])
-        self._in_errors = {id(node) for part in errors for node in walk(part)}
-        """The nodes that only compute the error of a rejected call."""
+        self._influence = Influence(program)
+        self._generated = program.generated_spans
         # After a `try`, a call commits although a helper has stopped at its `require`.
         has_try = any(isinstance(node, n.Try) for body in bodies for node in walk(body.root))
         self._exits = _EXITS | n.Require if has_try else _EXITS
@@ -84,13 +79,6 @@ class _Instrumenter:
         """Return the slots that `part` may write, directly or through its callees."""
         return slots_written(effects_of(self._graph.program).within(body, walk(part)))
 
-    def _dependent_writes(self, body: Body) -> Written:
-        """Return the slots that may be written with a value that `body` computes."""
-        own = self._writes[id(body.root)]
-        edges = (edge for edge in self._graph.callers(body) if id(edge.node) not in self._in_errors)
-        callers = (self._writes.get(id(edge.caller.root), ()) for edge in edges)
-        return own or own.union(*callers)
-
     # --- Tree rewriting ---------------------------------------------------------------------------
 
     def instrument(self, node: Any, body: Body | None = None, is_used: bool = False) -> Any:
@@ -101,17 +89,18 @@ class _Instrumenter:
             return node
         if body is None and id(node) in self._bodies:
             body = self._bodies[id(node)]
-            # A body that writes nothing is called for its value. A workflow's own helpers are
-            # exempt, because some run only after a fault, which no test can add.
-            is_used = not self._writes[id(node)] and not is_generated(body.name)
+            # A body that writes nothing is called for its value, or for its checks.
+            is_used = self._influence.has_used_result(body) or not self._written(body, body.root)
         if body is not None:
             match node:
                 case n.Block():
                     return self._block(node, body, is_used)
+                case n.Arm((n.LiteralPattern(n.Unit()),), _, n.Unit()):
+                    return node  # This is how `x?.name` passes on `()`, which may never occur.
                 case n.Arm(_, _, value) if not isinstance(value, n.Block):
                     block = n.Block((n.ExprStmt(value, span=value.span),), span=value.span)
                     return replace(node, body=self._block(block, body, is_used))
-                case n.Let() | n.Assign() | n.Call() | n.Method():
+                case n.Let() | n.Assign() | n.Call() | n.Method() | n.Later():
                     is_used = True
         names = child_fields(type(node))
         changed = {name: self.instrument(getattr(node, name), body, is_used) for name in names}
@@ -131,8 +120,11 @@ class _Instrumenter:
     def _mark(self, part: n.Block, body: Body, is_used: bool) -> Iterator[n.Stmt]:
         """Yield the marker for the statements of `part`, unless they cannot influence any slot."""
         written = self._written(body, part)
-        if is_used or any(isinstance(node, n.Assign) for node in walk(part)):
-            written |= self._dependent_writes(body)
+        # Generated code decides no value, and some of it runs only after a fault.
+        if any(node.span not in self._generated for node in walk(part) if node is not part):
+            written |= self._influence.of_statements(body, part)
+            if is_used or any(isinstance(node, n.Assign) for node in walk(part)):
+                written |= self._influence.of_values(body)
         if written:
             span = part.statements[0].span
             args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.blocks), span=span))

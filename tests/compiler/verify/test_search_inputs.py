@@ -83,17 +83,59 @@ def test_a_write_whose_rejection_is_always_caught_is_not_covered():
     assert finding(program, 10).sentence.startswith("no explored call completes")
 
 
-@pytest.mark.parametrize(
-    ("statement", "sentence"),
-    [
-        ("cash.set(id, 1)", "holds in "),
-        ('if sha256(id) == "0" { cash.set(id, -1) }', "no explored call completes"),
-    ],
-)
-def test_only_the_written_code_of_a_workflow_must_be_covered(statement, sentence):
-    handlers = f"workflow flow(id: String) {{ step resting: sleep 1h\n {statement} }}"
+PRICE = "if CONDITION { 2 } else { 1 }"
+HELPERS = f"""on _put(id: String, n: Int) {{ cash.set(id, n) }}
+    on _price(id: String) -> Int {{ {PRICE} }}"""
+RUN = "workflow flow(id: String) {\n%s\n}"
+STORE = "\nstep last: sleep 1h\ncash.set(id, n)"
+BRANCHES = {
+    "a helper's helper": """on _total(id: String) -> Int { _price(id) }
+        on go(id: String) { _put(id, _total(id)) }""",
+    "a helper that writes": f"""memory {{ log: Map<String, Int> [persistent] }}
+        on _total(id: String) -> Int {{ log.set(id, 1)  {PRICE} }}
+        on go(id: String) {{ _put(id, _total(id)) }}""",
+    "a check": """on _check(id: String) { if CONDITION { return }  require id == "a" else 409 "no" }
+        on _checks(id: String) { _check(id)  () }
+        on go(id: String) { _checks(id)  _put(id, 1) }""",
+    "a job": "on go(id: String) { later _put(id, 1)  if CONDITION { later _put(id, 2) } }",
+    "a job's argument": f"on go(id: String) {{ later _put(id, {PRICE}) }}",
+    "a job's result": """on go(id: String) { later _ask(id) }
+        on _ask(id: String) -> Int [outside] { _price(id) }
+        on _ask_done(id: String, n: Int) { _put(id, n) }""",
+    "a step's write": RUN % "step first: sleep 1h\nif CONDITION { cash.set(id, 2) }",
+    "a step's result": RUN % ("step first: let n = _price(id)" + STORE),
+    "a step's argument": RUN % f"step first: _put(id, {PRICE})",
+    "an argument of all": RUN % f"step first: all _put(key, {PRICE}) for key in [id]",
+    "a run's variable": RUN % (f"step first: sleep 1h\nlet n = {PRICE}" + STORE),
+    "an assignment": RUN % ("let n = 1\nstep first: sleep 1h\nif CONDITION { n = 2 }" + STORE),
+}
+
+
+@pytest.mark.parametrize("name", BRANCHES)
+@pytest.mark.parametrize("is_reached", [False, True])
+def test_a_rule_is_tested_only_if_each_branch_that_influences_it_has_run(name, is_reached):
+    condition = 'id == "b"' if is_reached else 'sha256(id) == "0"'
+    handlers = f"{HELPERS}\n{BRANCHES[name]}".replace("CONDITION", condition)
     text = BANK.replace("HANDLERS", handlers).replace("RULE", "for n in cash { n >= 0 }")
-    assert finding(load_text(text, edition="2028").program).sentence.startswith(sentence)
+    sentence = finding(load_text(text, edition="2028").program).sentence
+    assert sentence.startswith("holds in " if is_reached else "no explored call completes")
+
+
+@pytest.mark.parametrize(
+    "handlers",
+    [
+        "on go(id: String) { _price(id)  _put(id, 1) }",
+        """memory { rows: Map<String, Map> [persistent] }
+        on go(id: String) { rows.set(id, { n: 1 })  _put(id, rows[id]?.n ?? 0) }""",
+        """on show(id: String) -> Int { _price(id) }  on go(id: String) { _put(id, 1) }
+        } test "t" { go("a")  assert show("a") == 1""",
+    ],
+    ids=["an unused result", "a row that is never missing", "a result that only a test uses"],
+)
+def test_a_branch_without_influence_need_not_run(handlers):
+    handlers = f"{HELPERS}\n{handlers}".replace("CONDITION", 'sha256(id) == "0"')
+    text = BANK.replace("HANDLERS", handlers).replace("RULE", "for n in cash { n >= 0 }")
+    assert finding(load_text(text, edition="2028").program).sentence.startswith("holds in ")
 
 
 @pytest.mark.parametrize(
