@@ -54,6 +54,16 @@ class Influence:
         """Return whether some code uses the result of `body`."""
         return id(body.root) in self._used
 
+    def may_follow_write(self, body: Body, part: n.Node) -> bool:
+        """Return whether the transaction may have written something when `part` begins."""
+        if any(edge.caller.cell.kind in LIVE_KINDS for edge in self._graph.callers(body)):
+            return True
+        start = part.span.start
+        begun = [node for node in walk(body.root) if node.span.start < start]
+        if any(isinstance(node, n.For | n.While) for node in begun):
+            return True
+        return bool(slots_written(effects_of(self._graph.program).within(body, begun)))
+
     def of_statements(self, body: Body, part: n.Node) -> frozenset[str]:
         """Return the slots that the handlers and jobs which `part` starts may write."""
         return self._written(self._started(body, walk(part)))

@@ -8,7 +8,7 @@ on ping(id) { quote(id)  () }           uses neither
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -26,14 +26,14 @@ def used_results(program: Program) -> dict[int, list[Body]]:
     graph, jobs = call_graph(program), _jobs_with_read_results(program)
 
     def passed_on(body: Body) -> list[Body]:
-        results = _values(_last_statement(body))
+        results = set(_results(body.root))
         return [edge.callee for edge in graph.steps(body) if id(edge.node) in results]
 
     def used_by(body: Body) -> list[Body]:
         blocks = (node for node in graph.resolution.nodes(body) if isinstance(node, n.Block))
-        statements = [statement for block in blocks for statement in block.statements[:-1]]
-        # The last statement is the result, so the callers decide whether it is used.
-        unused = _values([*statements, *_last_statement(body)])
+        discarded = (statement for block in blocks for statement in block.statements[:-1])
+        # The callers decide whether the body's own result is used.
+        unused = {result for part in (body.root, *discarded) for result in _results(part)}
         callees = [edge.callee for edge in graph.steps(body) if id(edge.node) not in unused]
         return graph.reachable([*callees, *jobs[id(body.root)]], passed_on)
 
@@ -52,12 +52,16 @@ def _jobs_with_read_results(program: Program) -> defaultdict[int, list[Body]]:
     return jobs
 
 
-def _last_statement(body: Body) -> Sequence[n.Node]:
-    """Return the statement that gives a handler its result, if there is one."""
-    return body.root.statements[-1:] if isinstance(body.root, n.Block) else ()
-
-
-def _values(statements: Iterable[n.Node]) -> set[int]:
-    """Return the ids of the expressions that are whole statements, with or without `try`."""
-    values = (statement.value for statement in statements if isinstance(statement, n.ExprStmt))
-    return {id(value.body if isinstance(value, n.Try) else value) for value in values}
+def _results(node: n.Node | None) -> Iterator[int]:
+    """Yield the ids of the expressions that may give a statement or a block its value."""
+    match node:
+        case n.Block((*_, last)) | n.ExprStmt(last) | n.Try(last) | n.Arm(body=last):
+            yield from _results(last)
+        case n.For(body=block) | n.While(body=block):  # Without an edition, a loop has a value.
+            yield from _results(block)
+        case n.If(_, then, otherwise):
+            yield from (*_results(then), *_results(otherwise))
+        case n.Match(_, arms):
+            yield from (result for arm in arms for result in _results(arm))
+        case n.Node():
+            yield id(node)

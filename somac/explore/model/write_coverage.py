@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from types import UnionType
 from typing import Any
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -29,6 +30,8 @@ from .slicing import slots_written
 Written = frozenset[str]
 """A set of slot names, with `STATES` standing for the state machines."""
 _EXITS = n.Return | n.Break | n.Continue | n.Propagate
+_OPERANDS = ("condition", "subject", "iterable")
+"""The fields of statements whose value decides what runs."""
 _STATEMENTS = ("handler", "every", "after", "effect")
 
 
@@ -85,8 +88,10 @@ class _Instrumenter:
         """Return `node` with coverage markers inserted. `is_used` means that its value is used."""
         if type(node) is tuple:
             return tuple(self.instrument(item, body, is_used) for item in node)
-        if not isinstance(node, n.Node) or isinstance(node, n.Lambda | n.Str):
+        if not isinstance(node, n.Node) or isinstance(node, n.Str):
             return node
+        if isinstance(node, n.Lambda) and not (body and self._written(body, node)):
+            return node  # A marker is an effect, which would change the plan of a query.
         if body is None and id(node) in self._bodies:
             body = self._bodies[id(node)]
             # A body that writes nothing is called for its value, or for its checks.
@@ -100,10 +105,23 @@ class _Instrumenter:
                 case n.Arm(_, _, value) if not isinstance(value, n.Block):
                     block = n.Block((n.ExprStmt(value, span=value.span),), span=value.span)
                     return replace(node, body=self._block(block, body, is_used))
+                case n.If(_, then, None) if self._matters_if_skipped(body, then):
+                    marker = tuple(self._marker(node.span, self._influenced(body, then, False)))
+                    skipped = n.Block(marker, span=node.span) if marker else None
+                    return replace(self._with_children(node, body, is_used), otherwise=skipped)
+                case n.Each(_, _, step, rest):  # A batch must begin with its loop.
+                    loop = n.Block((self.instrument(node.loop, body),), span=step.body.span)
+                    rest = self.instrument(rest, body, is_used)
+                    return replace(node, step=replace(step, body=loop), rest=rest)
                 case n.Let() | n.Assign() | n.Call() | n.Method() | n.Later():
                     is_used = True
-        names = child_fields(type(node))
-        changed = {name: self.instrument(getattr(node, name), body, is_used) for name in names}
+        return self._with_children(node, body, is_used)
+
+    def _with_children(self, node: Any, body: Body | None, is_used: bool) -> Any:
+        changed = {
+            name: self.instrument(getattr(node, name), body, is_used or name in _OPERANDS)
+            for name in child_fields(type(node))
+        }
         return replace(node, **changed) if changed else node
 
     def _block(self, block: n.Block, body: Body, is_used: bool) -> n.Block:
@@ -112,21 +130,53 @@ class _Instrumenter:
         starts_block = True
         for index, statement in enumerate(block.statements):
             if starts_block:
-                statements += self._mark(n.Block(block.statements[index:]), body, is_used)
+                part = n.Block(block.statements[index:], span=statement.span) if index else block
+                statements += self._marker(statement.span, self._influenced(body, part, is_used))
             statements.append(self.instrument(statement, body, is_used))
             starts_block = any(isinstance(node, self._exits) for node in walk(statement))
         return replace(block, statements=tuple(statements))
 
-    def _mark(self, part: n.Block, body: Body, is_used: bool) -> Iterator[n.Stmt]:
-        """Yield the marker for the statements of `part`, unless they cannot influence any slot."""
-        written = self._written(body, part)
-        # Generated code decides no value, and some of it runs only after a fault.
-        if any(node.span not in self._generated for node in walk(part) if node is not part):
-            written |= self._influence.of_statements(body, part)
-            if is_used or any(isinstance(node, n.Assign) for node in walk(part)):
-                written |= self._influence.of_values(body)
+    def _marker(self, location: Span, written: Written) -> Iterator[n.Stmt]:
+        """Yield the marker of a block, unless it influences no slot."""
         if written:
-            span = part.statements[0].span
-            args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.blocks), span=span))
-            self.blocks.append(CoverageBlock(span, written))
-            yield n.ExprStmt(n.Call("print", args, span=span), span=span)
+            number = n.Int(len(self.blocks), span=location)
+            args = (n.Str(PASSED, (PASSED,), span=location), number)
+            self.blocks.append(CoverageBlock(location, written))
+            yield n.ExprStmt(n.Call("print", args, span=location), span=location)
+
+    # --- What a block influences ------------------------------------------------------------------
+
+    def _influenced(self, body: Body, part: n.Block, is_used: bool) -> Written:
+        """Return the slots whose contents may depend on whether `part` runs."""
+        if _always_fails(part):  # Nothing of it commits, so it could never count as covered.
+            return frozenset()
+        written = self._written(body, part)
+        if self._is_generated(part):  # It decides no value, and may run only after a fault.
+            return written
+        written |= self._influence.of_statements(body, part)
+        skips_code = _has(part, _EXITS) and self._influence.may_follow_write(body, part)
+        if is_used or skips_code or _has(part, n.Assign):
+            written |= self._influence.of_values(body)
+        return written
+
+    def _matters_if_skipped(self, body: Body, then: n.Block) -> bool:
+        """Return whether an `if` without `else` must also be seen with a false condition."""
+        # If it may exit, the statements after it have a marker of their own.
+        if not then.statements or self._is_generated(then) or _has(then, _EXITS):
+            return False
+        return _has(then, n.Assign) or self._influence.may_follow_write(body, then)
+
+    def _is_generated(self, part: n.Block) -> bool:
+        return all(node.span in self._generated for node in walk(part))
+
+
+def _has(part: n.Block, kinds: type | UnionType) -> bool:
+    return any(isinstance(node, kinds) for node in walk(part))
+
+
+def _always_fails(part: n.Block) -> bool:
+    """Return whether a block ends in `fail`, which is a `require false`, and has no other exit."""
+    match part.statements[-1:]:
+        case (n.Require(n.Bool(False)),):
+            return not _has(part, _EXITS)
+    return False

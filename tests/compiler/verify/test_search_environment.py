@@ -280,7 +280,9 @@ POLL = "on poll(id: String) { n.set(id, min(job_status(id)?.result ?? 0, 1)) }"
     [
         ("_outer(id)  n.set(id, 1)", "", "pass"),
         ("n.set(id, 1)  _outer(id)", "", "pass"),
+        ('n.set(id, 1)  for key in [id] { if key != "" { _outer(key) } }', "", "pass"),
         ("n.set(id, min(_outer(id), 1))", "", "warning"),
+        ('n.set(id, min(if id != "" { _outer(id) } else { 0 }, 1))', "", "warning"),
         ("n.set(id, min(writer(id), 1))", "", "warning"),
         ("n.set(id, 1)  later ask(id)", "", "pass"),
         ("later ask(id)", DONE % "1", "pass"),

@@ -97,6 +97,19 @@ BRANCHES = {
     "a check": """on _check(id: String) { if CONDITION { return }  require id == "a" else 409 "no" }
         on _checks(id: String) { _check(id)  () }
         on go(id: String) { _checks(id)  _put(id, 1) }""",
+    "an early return": "on go(id: String) { _put(id, 2)  if CONDITION { return }  _put(id, 1) }",
+    "a skipped item": """on go(id: String) {
+        for n in [1, 2] { if CONDITION { continue }  _put(id, n) } }""",
+    "a skipped assignment": """on go(id: String) {
+        let n = 2  if !(CONDITION) { n = 1 }  _put(id, n) }""",
+    "a skipped write": "on go(id: String) { _put(id, 2)  if !(CONDITION) { _put(id, 1) } }",
+    "the items of a loop": """on go(id: String) {
+        for n in if CONDITION { [2] } else { [1] } { _put(id, n) } }""",
+    "the end of a run": RUN % "_put(id, 2)\nif CONDITION { end declined }\nstep last: _put(id, 1)",
+    "a lambda that writes": """on go(id: String) {
+        _put(id, 1)  map([2], n => if CONDITION { _put(id, n) } else { () }) }""",
+    "a batch": """on go(id: String) {
+        _put(id, 1)  each 1 n in [2] { if CONDITION { _put(id, n) } } }""",
     "a job": "on go(id: String) { later _put(id, 1)  if CONDITION { later _put(id, 2) } }",
     "a job's argument": f"on go(id: String) {{ later _put(id, {PRICE}) }}",
     "a job's result": """on go(id: String) { later _ask(id) }
@@ -129,8 +142,12 @@ def test_a_rule_is_tested_only_if_each_branch_that_influences_it_has_run(name, i
         on go(id: String) { rows.set(id, { n: 1 })  _put(id, rows[id]?.n ?? 0) }""",
         """on show(id: String) -> Int { _price(id) }  on go(id: String) { _put(id, 1) }
         } test "t" { go("a")  assert show("a") == 1""",
+        """on _check(id: String) { if id == "b" { fail(403, "banned") } }
+        on go(id: String) { _check(id)  _put(id, 1) }""",
+        'on go(id: String) { _put(id, match id { "a" -> 1  _ -> fail(400, "unknown") }) }',
+        "on go(id: String) { if CONDITION { return }  _put(id, 1) }",
     ],
-    ids=["an unused result", "a row that is never missing", "a result that only a test uses"],
+    ids=["unused", "never missing", "used by a test", "fails", "an arm fails", "before any write"],
 )
 def test_a_branch_without_influence_need_not_run(handlers):
     handlers = f"{HELPERS}\n{handlers}".replace("CONDITION", 'sha256(id) == "0"')

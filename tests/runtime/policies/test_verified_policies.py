@@ -227,7 +227,7 @@ def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, is_pr
 def test_a_job_argument_that_counts_rows_has_no_proof_but_is_no_violation(tmp_path: Path) -> None:
     path = write(tmp_path, {"it": "later purge_own(req.user, notes.len)"})
     [finding] = findings(path, SearchBudget(0.3, is_deep=True))
-    assert finding.startswith('warning: nodes enforce policy "')
+    assert finding.startswith("warning: a policy is enforced, but may switch off a check")
 
 
 def test_a_fallback_has_no_proof_but_fails_nothing(verify):
