@@ -1,8 +1,7 @@
 """Which handlers' results a body uses.
 
-on quote(id) { rate(id) }               passes the result of `rate` on
-on buy(id) { paid.set(id, quote(id)) }  uses the results of `quote` and `rate`
-on ping(id) { quote(id)  () }           uses neither
+`on quote(id) { rate(id) }` only passes a result on. `paid.set(id, quote(id))` uses the results of
+both `quote` and `rate`, and the statement `quote(id)` uses neither.
 """
 
 from __future__ import annotations
@@ -32,8 +31,9 @@ def used_results(program: Program) -> dict[int, list[Body]]:
     def used_by(body: Body) -> list[Body]:
         blocks = (node for node in graph.resolution.nodes(body) if isinstance(node, n.Block))
         discarded = (statement for block in blocks for statement in block.statements[:-1])
-        # The callers decide whether the body's own result is used.
-        unused = {result for part in (body.root, *discarded) for result in _results(part)}
+        unused = {result for statement in discarded for result in _results(statement)}
+        if body.handler:  # Its callers decide whether its own result is used.
+            unused.update(_results(body.root))
         callees = [edge.callee for edge in graph.steps(body) if id(edge.node) not in unused]
         return graph.reachable([*callees, *jobs[id(body.root)]], passed_on)
 
