@@ -193,7 +193,8 @@ def test_operators_move_entities_and_pause_timers(page: Page, server: Server, pl
     page.locator("#entity").get_by_role("button", name="failed").click()
     expect(page.locator("#told")).to_have_text("4711 went from running to failed.")
     expect(page.locator("#entity li").first).to_contain_text("manual transition for ann")
-    page.locator("#calls").get_by_role("button", name="Pause").first.click()
+    # The timer's row appears after its first tick. Until then, the first button is the queue's.
+    page.locator("#calls table").get_by_role("button", name="Pause").first.click()
     expect(page.locator("#calls")).to_contain_text("paused")
     page.locator("#calls p").get_by_role("button", name="Pause").click()
     queue = page.locator("#todo li").filter(has_text="The queue Queue.pay was paused by ann")

@@ -59,7 +59,7 @@ def test_every_property_is_proved_or_enforced(project):
 
 def test_its_tests_pass_and_mail_is_retried(project):
     (project / "tests" / "outage.cell").write_text(OUTAGE)
-    assert "16 passed, 0 failed" in run_soma("test", cwd=project).check().out
+    assert "17 passed, 0 failed" in run_soma("test", cwd=project).check().out
 
 
 def test_tsc_compares_the_front_end_with_the_program(project):
