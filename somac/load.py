@@ -124,7 +124,7 @@ class _Loader:
     ) -> None:
         self.inputs = inputs
         self.parser = parser
-        self.edition = edition
+        self.edition = "2028"
         self.unsaved = unsaved
         self.roots: dict[Source, Root] = {}  # of each file, in the order of loading
         self.modules: list[n.Module] = []

@@ -17,10 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
-from somart.core.base.editions import LATEST
 from tests.support.nodes import Node, Response
 from tests.support.ports import free_port
-from tests.support.programs import build_package, with_edition
+from tests.support.programs import build_package
 from tests.support.waiting import wait_until
 
 PACKAGE = "nodes"
@@ -41,13 +40,12 @@ def build(
     folder: Path,
     manifest: str = MANIFEST,
     runtime: str = "shared",
-    edition: str | None = LATEST,
 ) -> Path:
     """Builds a program once; gives the folder to run `python -m nodes` in. The runtime is that of
     this repository, which is compiled already, unless it is to be `vendored`."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "nodes.cell").write_text(source, encoding="utf-8")
-    (folder / "soma.toml").write_text(with_edition(manifest, edition), encoding="utf-8")
+    (folder / "soma.toml").write_text(manifest, encoding="utf-8")
     return build_package(folder / "nodes.cell", folder / "dist", "--runtime", runtime)
 
 

@@ -34,7 +34,7 @@ def warm_up():
 
     root_command()
     for path in Path(sys.modules["somac"].__file__).parent.glob("starters/*/main.cell"):
-        parse(Source(path.name, path.read_text("utf-8")), edition="2028")
+        parse(Source(path.name, path.read_text("utf-8")))
 
 
 def serve(channel):

@@ -1,6 +1,5 @@
-"""Loads, compiles and builds the programs of tests, by default in the latest edition."""
+"""Loads, compiles and builds the programs of tests."""
 
-import re
 import struct
 import sys
 from contextlib import contextmanager
@@ -12,7 +11,6 @@ from somac.cli import run_command
 from somac.codegen import generate, load_in_memory
 from somac.load import load, load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT
 
 
@@ -21,9 +19,9 @@ def _program_of(loaded):
     return loaded.program
 
 
-def load_program(text, edition=LATEST, *, path="app.cell"):
+def load_program(text, *, path="app.cell"):
     """Parse a program and its imports, without checking it."""
-    return _program_of(load_text(text, path, edition=edition))
+    return _program_of(load_text(text, path))
 
 
 def compile_program(program, manifest=None, **options):
@@ -31,13 +29,13 @@ def compile_program(program, manifest=None, **options):
     return load_in_memory(generate(program, manifest or Manifest(), runtime="somart", **options))
 
 
-def compile_text(text, edition=LATEST, *, path="app.cell", manifest=None):
+def compile_text(text, *, path="app.cell", manifest=None):
     """Return the `ProgramSpec` of a program's source."""
-    return compile_program(load_program(text, edition, path=path), manifest)
+    return compile_program(load_program(text, path=path), manifest)
 
 
 def compile_file(path, manifest=None):
-    """Return the `ProgramSpec` of a file, in the edition of the `soma.toml` beside it."""
+    """Return the `ProgramSpec` of a file."""
     return compile_program(_program_of(load(path)), manifest)
 
 
@@ -58,15 +56,6 @@ def imported_package(dist, module):
         sys.path.remove(str(dist))
         for name in [name for name in sys.modules if name.partition(".")[0] == package]:
             del sys.modules[name]
-
-
-def with_edition(manifest, edition):
-    """Return `manifest` with `edition` in its `[package]`, unless it names one itself."""
-    if edition is None or re.search(r"(?m)^edition\b", manifest):
-        return manifest
-    if "[package]" not in manifest:
-        manifest += '\n[package]\nname = "app"\n'
-    return manifest.replace("[package]", f'[package]\nedition = "{edition}"')
 
 
 RUNTIME = ROOT / "somart"

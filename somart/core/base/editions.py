@@ -135,5 +135,11 @@ class Behaviours:
 
 @cache
 def behaviours_of(edition: str | None) -> Behaviours:
-    """Return the behaviours of an edition."""
+    """Return the behaviours of the latest edition, which every program has."""
+    return Behaviours(LATEST)
+
+
+@cache
+def stored_behaviours_of(edition: str | None) -> Behaviours:
+    """Return the behaviours of the program that has written a stored schema."""
     return Behaviours(edition)
