@@ -225,8 +225,7 @@ def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
         if len(owners) > 1:
             listed = " and ".join(cell.name for cell in owners)
             fix = "choose one with --cell"
-            if program.has.file_scopes:
-                fix += ", or write " + " or ".join(f"`{cell.name}.{name}`" for cell in owners)
+            fix += ", or write " + " or ".join(f"`{cell.name}.{name}`" for cell in owners)
             raise Rejected(f"{listed} each have a slot '{name}': {fix}")
         if owners:
             return owners[0]

@@ -7,7 +7,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
-from somart.core.base.editions import behaviours_of
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.source_digests import digest_of, sources_in
 from somart.core.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
@@ -124,7 +123,7 @@ class _Loader:
     ) -> None:
         self.inputs = inputs
         self.parser = parser
-        self.edition = "2028"
+        self.edition = edition
         self.unsaved = unsaved
         self.roots: dict[Source, Root] = {}  # of each file, in the order of loading
         self.modules: list[n.Module] = []
@@ -155,7 +154,7 @@ class _Loader:
             for module in self.modules
         ]
         imports = Imports()
-        if behaviours_of(self.edition).file_scopes and needs_unique_names(modules):
+        if needs_unique_names(modules):
             imports = self.imports()
             modules, ambiguous = with_unique_names(modules, imports)
             self.diagnostics += ambiguous

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
 from somart.core.base.byte_sizes import EXAMPLE, bytes_of
-from somart.core.base.editions import EDITIONS, LATEST
+from somart.core.base.editions import LATEST
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.core.base.text_decoding import TextDecodingError, decode_text
@@ -542,11 +542,10 @@ def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
 def _check_edition(root: _Table) -> None:
     """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
     edition = editions.declared_edition(root.data)
-    if edition is None or edition in EDITIONS:
+    if edition in (None, LATEST):
         return
-    known = " or ".join(f'"{name}"' for name in EDITIONS)
-    message = f"soma.toml: unknown edition {edition!r}; this version of Soma supports {known}"
-    fix = f'write `edition = "{LATEST}"`, or upgrade Soma'
+    message = f"soma.toml: edition {edition!r} no longer exists"
+    fix = "run `soma fix` of Soma 0.8, which upgrades the project"
     span = span_of_key(root.source, "package" if "edition" not in root.data else "", "edition")
     root.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
 

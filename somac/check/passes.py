@@ -39,7 +39,6 @@ from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
-from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
@@ -172,7 +171,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_tenant,
     check_read_policies,
     check_settings,
-    check_exposure,
 )
 
 
@@ -247,9 +245,5 @@ def _run_passes(context: CheckContext) -> Iterator[Diagnostic]:
 
 def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program with an edition from running. From 2028, all do."""
-    if program.has.checked_before_run:
-        diagnostics = check(program, manifest, warns=False)
-        return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
-    context = CheckContext(program, manifest)
-    found = (*check_interpolations(context), *check_ambiguous_names(context))
-    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
+    diagnostics = check(program, manifest, warns=False)
+    return tuple(one for one in diagnostics if one.severity is Severity.ERROR)

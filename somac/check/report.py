@@ -22,12 +22,6 @@ def line(diagnostic: Diagnostic) -> str:
     return f"{diagnostic.severity.value}: {diagnostic.message}"
 
 
-def text_report(diagnostics: Sequence[Diagnostic]) -> str:
-    """Return the short report: warnings and notes, then errors, then the summary line."""
-    lines = [text for d in _errors_last(diagnostics) for text in (line(d), *d.notes)]
-    return "\n".join([*lines, _summary_line(diagnostics), ""])
-
-
 def full_report(diagnostics: Sequence[Diagnostic], footer: str = "", colour: bool = False) -> str:
     """Return each diagnostic with its source excerpt, `footer`, and the number of each severity."""
     lines = []

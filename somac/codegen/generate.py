@@ -141,12 +141,12 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
             for note in cell.annotations
             if note.word == HEADER
         ),
-        "searches_messages": program.has.client_responses and bool(searched_messages(program)),
+        "searches_messages": (bool(searched_messages(program))),
         "reads_url": reads_request_url(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),
-        "no_broadcast": program.has.closed_by_default or bool(socket_events(program)),
-        "dashboard_token": program.has.closed_by_default,
+        "no_broadcast": True,
+        "dashboard_token": True,
         "warnings": tuple(
             f"{file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
             for one in exposure_diagnostics(program, manifest)
@@ -172,10 +172,10 @@ def _program_module(
         edition=program.edition,
         exposure=_exposure(program, manifest),
         has_external_calls=has_external_calls(program),
-        isolates_tests=program.has.isolated_tests,
-        strict_job_status=program.has.job_statuses,
-        unique_per_handler=program.has.unique_per_handler,
-        needs_start_hook=program.has.required_init,
+        isolates_tests=True,
+        strict_job_status=True,
+        unique_per_handler=True,
+        needs_start_hook=True,
         settings=[setting_facts(one, program) for one in program.settings.values()],
         file_links=links_of(program),
         main_cell=next((cell.name for cell in program.live if MAIN in cell.annotations), ""),
@@ -203,7 +203,7 @@ def _state_rules(program: Program, manifest: Manifest) -> tuple[tuple[object, ..
 
 def _bearer_tokens(program: Program, manifest: Manifest) -> dict[str, dict[str, object]]:
     found = {} if manifest.jwt is None else {"jwt": _settings(manifest.jwt)}
-    defaults = {"allow_anonymous": False} if program.has.closed_by_default else {}
+    defaults = {"allow_anonymous": False}
     for number, provider in enumerate(manifest.oidc):
         found[f"oidc{number or ''}"] = {**defaults, **_settings(provider)}
     return found

@@ -235,7 +235,7 @@ class _ClientBuilder:
             if param.name in sources and sources[param.name][0] not in (*OUTSIDE_BODY, FIELD, BODY)
         }
         large = [name for name, kind in declared.items() if not fits_query(program, kind)]
-        if len(large) == 1 and program.has.exact_formats and EMBED not in handler.annotations:
+        if (len(large) == 1) and (EMBED not in handler.annotations):
             kind = declared[large[0]]
             if kind.name not in ("List", "Bytes") and not is_file(program, kind):
                 is_open = wire_options(program).get(kind.name, NO_OPTIONS).ignores_unknown
@@ -271,10 +271,9 @@ class _ClientTypes:
         self.modules: set[str] = set()
         self._program = program
         self.objects = sorted(formatted_types(program))
-        if program.has.exact_formats:
-            if has_decimals(program):
-                self.objects.append("Decimal")
-            self.objects.append("Bytes")
+        if has_decimals(program):
+            self.objects.append("Decimal")
+        self.objects.append("Bytes")
 
     def of(self, ref: n.TypeRef) -> str:
         """Return the annotation for a type, or `Value` for a type that is not enforced."""

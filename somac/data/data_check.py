@@ -134,7 +134,7 @@ class DataCheck:
             difference = counted.difference
             old = next(old for old in record.schemas if difference.table in old.tables)
             finding = finding_of(old, self._schema, *counted)
-            is_kept = self._schema.has.enforced_schema and counted in verdict.tolerated
+            is_kept = counted in verdict.tolerated
             if difference.stops_runs:
                 finding = replace(finding, hint=finding.hint + await self._run_ids(counted))
             elif is_kept and difference.harm in (ORPHANS, DEFAULTS):
@@ -294,7 +294,7 @@ class DataCheck:
         app = self._app
         rules = app.rules or Rules(app)
         for decl in (one for cell in app.cells.values() for one in cell.soma_slots.values()):
-            if app.spec.has.checked_writes and not app.spec.types.constraints_in(decl.declared.row):
+            if not app.spec.types.constraints_in(decl.declared.row):
                 rules.add_type(decl.table, decl.declared.row)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(app.engine.maintain)  # it builds the indexes of new constraints

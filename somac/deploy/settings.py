@@ -231,7 +231,7 @@ def backend_conflict(program: Program, manifest: Manifest, backend: str) -> str 
         return None if backend == "cluster" else "soma.toml selects etcd; use `--backend cluster`"
     if backend == "single" and any(int(scale.get("replicas", 1)) > 1 for scale in scales):
         return "the program declares several replicas; use `--backend cluster` or `postgres`"
-    needs_scale = backend == "cluster" or (backend == "postgres" and not program.has.shared_cells)
+    needs_scale = backend == "cluster"
     if needs_scale and not scales:
         return "no cell has a `scale` section; add one, or use `--backend single`"
     return None

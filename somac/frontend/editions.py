@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
+from somart.core.base.editions import LATEST
 
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
@@ -31,11 +31,6 @@ _TRAP_ERRORS = {
     *("A344", "A346", "A420", "A422", "A423", "A425"),
     *(f"A{number}" for number in range(427, 438) if number != 435),
 }
-
-CHANGED: Mapping[str, str] = dict.fromkeys(
-    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A435", "A439", "A441"), LATEST
-)
-"""The warnings about code whose meaning an edition changes. `soma fix` applies their edits."""
 
 
 def declared_edition(manifest: Mapping[str, Any]) -> object:
@@ -76,18 +71,8 @@ def under_edition(found: Diagnostic, edition: str | None) -> Diagnostic:
     return replace(found, severity=Severity.ERROR, counted=True)
 
 
-def rejected_since(code: str) -> str | None:
-    """Return the first edition that makes a warning an error, if any does."""
-    return next((edition for edition in EDITIONS if _rejects(edition, code)), None)
-
-
 def _rejects(edition: str | None, code: str) -> bool:
-    has = behaviours_of(edition)
-    return (
-        (has.resolved_names and code == _AMBIGUOUS_NAME)
-        or (has.type_errors and code in _TYPE_ERRORS)
-        or (has.trap_errors and code in _TRAP_ERRORS)
-    )
+    return (code == _AMBIGUOUS_NAME) or (code in _TYPE_ERRORS) or (code in _TRAP_ERRORS)
 
 
 def negates_all(negation: n.Not) -> bool:

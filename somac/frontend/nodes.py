@@ -443,14 +443,6 @@ class Assign(Node):
     op: str
     value: Expr
 
-    @property
-    def divisor(self) -> Expr | None:
-        """The `e` of `x /= e` or `x = x / e`. Without an edition, these truncate on Ints."""
-        value = self.value
-        if self.op == "=" and isinstance(value, Binary) and value.op == "/":
-            return value.right if value.left == Name(self.name) else None
-        return value if self.op == "/=" else None
-
 
 class Return(Node):
     value: Expr

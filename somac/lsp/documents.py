@@ -159,7 +159,7 @@ class Document:
             return
         importer = analysis.importer
         # Without file scopes, a name may refer to another file even if an import declares it.
-        if importer is not None and importer.has.file_scopes:
+        if importer is not None:
             self.program_files = [source.path for source in importer.sources]
         else:
             self.program_files = ()

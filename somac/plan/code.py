@@ -66,7 +66,7 @@ class Code:
         if operation is None or (slot := self.resolution.slot(body, node.target)) is None:
             return None
         if operation.name == "len" and self.is_filtered(body, slot[1]):
-            has_no_log = slot[1].type.name == "Map" and self.program.has.checked_before_run
+            has_no_log = slot[1].type.name == "Map"
             return Source(slot, "values", is_counted=True) if has_no_log else None
         return Source(slot, operation.name) if operation.result == "List" else None
 

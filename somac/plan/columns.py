@@ -90,8 +90,8 @@ class ColumnFinder:
             self.row = self._key()
         elif source.part == "list" and declared.name != "Map":
             self.row = None
-        self.exact_errors = not code.program.has.lazy_queries and value.kind != "Record"
-        self._inlinings = 0 if self.exact_errors else QUERY_INLININGS
+        self.exact_errors = False
+        self._inlinings = QUERY_INLININGS
 
     def _key(self) -> Path | None:
         slot = self.source.slot[1]
@@ -288,7 +288,7 @@ class ColumnFinder:
         if self.is_tuple_key(path):
             return TUPLE_KEY
         kind = path.type.kind
-        is_typed = kind in t.SCALARS or (kind == "Variant" and self.code.program.has.checked_sums)
+        is_typed = kind in t.SCALARS or (kind == "Variant")
         return str(Column(path.steps, kind if is_typed else UNTYPED))
 
     def enum(self, path: Path) -> list[str]:

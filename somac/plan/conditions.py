@@ -171,7 +171,7 @@ class ConditionReader:
 
     def _junction(self, needs_both: bool, left: Term, right: Term, holds: bool) -> Condition:
         first, second = self.read(left, holds), self.read(right, holds)
-        if None in parts_of(first) and (self._columns.exact_errors or self._writes):
+        if None in parts_of(first) and (self._writes):
             self.late += [right.node] if needs_both and isinstance(second, Comparison) else []
             second = None
         # An index has one range, but a bound such as `r.total > 100` can be a flag before it.
@@ -187,7 +187,7 @@ class ConditionReader:
         first, second = self.read(then, holds), self.read(otherwise, holds)
         if self.is_invariant(test):
             return Split(test, first, second)
-        if self._columns.exact_errors or self._writes:
+        if self._writes:
             return None
         taken = True if second is True else self.read(test)
         skipped = True if first is True else self.read(test, False)
@@ -256,7 +256,7 @@ class ConditionReader:
             other = self._code.types.of(operand.node)
             is_countable = path.type.kind == other.kind in ("String", "Int") and not other.absence
             is_known = path.type.dynamic or (is_countable and self._columns.source.part != "keys")
-            is_usable = is_known and not self._columns.exact_errors
+            is_usable = bool(is_known)
             return Comparison(column, op, operand) if is_usable else None
         if column == q.TUPLE_KEY:
             is_usable = op != q.IN and all(one.kind != "Variant" for one in path.type.parts)
@@ -268,7 +268,7 @@ class ConditionReader:
 
     def _may_be_unit(self, declared: t.Type) -> bool:
         """Without an edition, nothing keeps `()` out of a declared type."""
-        return bool(declared.absence) or not self._code.program.has.checked_writes
+        return bool(declared.absence)
 
     def _constant_of(self, term: Term) -> n.Node:
         inner = self._columns.inlined(term) if isinstance(term.node, n.Name) else None
@@ -279,8 +279,6 @@ class ConditionReader:
         program, value = self._code.program, self._constant_of(operand)
         names = [name for name, one in program.variants.items() if one.type_name == path.type.name]
         if not (self._columns.enum(path) and isinstance(value, n.Name) and value.name in names):
-            return None
-        if op != q.UNEQUAL and not program.has.typed_order:
             return None
         at, signs = names.index(value.name), "<>" if op == q.UNEQUAL else op
         groups = {"<": names[:at], "=": [value.name], ">": names[at + 1 :]}
@@ -375,9 +373,7 @@ class ConditionReader:
     @property
     def _item_bounds(self) -> tuple[str, ...]:
         """The bounds on items that select a range. The owners of a spread slot cannot merge one."""
-        is_usable = self._code.program.has.checked_writes and not is_spread(
-            self._columns.source.slot
-        )
+        is_usable = not is_spread(self._columns.source.slot)
         return (q.PREFIX,) if is_usable else ()
 
     def _all(self, items: Term, test: Term) -> Condition:

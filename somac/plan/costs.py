@@ -116,7 +116,7 @@ class ProgramCosts:
         if rights.may_be_system(body):
             cost |= self.of_system.of_call(instance, ())[0]
         # With an edition, a node first needs the migration fence, which is usually cached.
-        if cost.round_trips and self.plans.program.has.migrations:
+        if cost.round_trips:
             cost += Cost(ZERO, ONE)
         cost += self._chosen_limits(body, cost.rows) + self._sent_files(body)
         return replace(cost, repetitions=tuple(self._repetitions(body)))

@@ -108,7 +108,7 @@ class DataFlow:
     @cached_property
     def _changes(self) -> list[int]:
         harmless = Effect.REPEATABLE | Effect.RANDOM | Effect.NEXT_ID
-        harmless |= Effect.PRINT if self._code.program.has.lazy_queries else Effect.NONE
+        harmless |= Effect.PRINT
         effects = (self._code.effects_at(self._body, node) for node in self.nodes)
         return [at for at, found in enumerate(effects) if found not in harmless]
 

@@ -31,7 +31,7 @@ def value_path(columns: ColumnFinder, value: Path | Term | None) -> Path | None:
     """Return the path of a term: its plain steps, or else the expression that computes it."""
     if not isinstance(value, Term):
         return value
-    if (path := columns.path(value)) or not columns.code.program.has.checked_writes:
+    if path := columns.path(value):
         return path
     reader = _ExpressionReader(columns)
     try:

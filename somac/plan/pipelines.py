@@ -428,10 +428,7 @@ class _Tracer:
     def _mapped_builder(self, node: n.Node, given: Pipelines, call: Call) -> StageBuilder | None:
         """Return a builder for the results of pure maps, if all alternatives end in the same."""
         source, maps = given[0].source, _maps(given[0])
-        if (
-            not (source and maps and self._code.program.has.lazy_queries)
-            or self._body.kind == "guard"
-        ):
+        if not (source and maps) or self._body.kind == "guard":
             return None
         for one in given:
             is_alike = one.source and one.source.slot[1] is source.slot[1] and one.source == source

@@ -99,7 +99,7 @@ def _readings(code: Code, source: Source, policy: RowPolicy) -> Iterator[Reading
         return
     general = _PolicyReader(code, source, policy, ())
     yield general.reading()
-    wanted = list(general.wanted)[:POLICY_FIXED_COLUMNS] if code.program.has.checked_writes else []
+    wanted = list(general.wanted)[:POLICY_FIXED_COLUMNS]
     for size in range(len(wanted)):
         for columns in combinations(wanted, size + 1):
             reader = _PolicyReader(code, source, policy, columns)
@@ -126,7 +126,7 @@ class _PolicyReader(ConditionReader):
         self._fixed = fixed
         self.wanted: dict[str, None] = {}
         """The columns in the parts that select no range."""
-        self._is_exact = code.program.has.checked_writes and not is_log
+        self._is_exact = not is_log
         self._operands: dict[int, Term] = {}
         """The operands of all parts that were read, by the ids of their nodes."""
         self._eager: dict[int, Term] = {}

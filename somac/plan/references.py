@@ -51,7 +51,7 @@ def _selected_field(code: Code, read: Read, name: str) -> Path | None:
 
 def _have_one_type(code: Code, own: Path, other: Path) -> bool:
     """Return whether both are Strings or Ints. With others, `==` may fail for unrelated rows."""
-    is_typed = code.program.has.checked_writes and other.type.kind in ("String", "Int")
+    is_typed = other.type.kind in ("String", "Int")
     return is_typed and own.type.kind == other.type.kind
 
 

@@ -213,7 +213,7 @@ def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
 
 def _join_call(code: Code, body: Body, name: str, args: Args) -> Call | None:
     """Return a join as a call on the side that the other one narrows down."""
-    if len(args) != 3 or not code.program.has.checked_writes:
+    if len(args) != 3:
         return None
     left, right, key = args
     is_whole = code.source(body, left) and not code.source(body, right)
@@ -239,7 +239,7 @@ def _compares_as_typed(code: Code, row: t.Type, args: Args) -> bool:
 
 def _is_sorted_by_type(code: Code, body: Body, items: n.Expr) -> bool:
     item, source = code.types.of(items).element, code.source(body, items)
-    is_declared = code.program.has.checked_writes and item.ref is not None
+    is_declared = item.ref is not None
     is_certain = is_declared or (source is not None and source.part == "keys")
     return is_certain and item.kind in t.SCALARS and not item.absence
 
@@ -331,25 +331,22 @@ class StageBuilder:
         condition = test and reader.read(test, holds=call.name != "all")
         if call.proposes:
             return self._candidates(condition)
-        may_fail = self._columns.exact_errors and None in parts_of(condition)
         late = tuple(reader.late) if condition is None else ()
-        stage = stage._replace(condition=condition, ends=stage.ends or may_fail, late=late)
+        stage = stage._replace(condition=condition, ends=bool(stage.ends), late=late)
         if not (test and None in parts_of(condition) and isinstance(self._row, Path)):
             return stage
         holds = call.name != "all"
         if self._may_join(scope):
             joins = joins_of(self._columns, scope, self._row, holds, condition)
             return stage._replace(joins=tuple(joins))
-        if self._code.program.has.checked_writes:
-            return stage._replace(substrings=required_substrings(self._columns, scope, test, holds))
-        return stage
+        return stage._replace(substrings=required_substrings(self._columns, scope, test, holds))
 
     def _search(self, stage: Stage) -> Stage:
         """Give a search the column of its words, if an index can have them."""
         query, *fields = stage.args
         paths = [self._field(x) or value_path(self._columns, self._applied(x)) for x in fields]
         trees = [path_tree(x.steps, x.type.kind) for x in paths if x and _has_stored_text(x)]
-        is_indexable = self._code.program.has.checked_writes and len(trees) == len(fields)
+        is_indexable = len(trees) == len(fields)
         if not is_indexable or is_spread(self._columns.source.slot):
             return stage
         words = step_of(["call", q.SEARCH_WORDS, *trees])
@@ -359,12 +356,10 @@ class StageBuilder:
 
     def _may_join(self, scope: Term) -> bool:
         """Only an edition validates the keys in rows, and lists all keys that a lookup finds."""
-        has, reads = self._code.program.has, self._code.effects_in(scope.body, scope.node)
+        reads = self._code.effects_in(scope.body, scope.node)
         # The bound of a query on a slot with a capacity leaves no room for a second attempt.
         is_small = slot_annotations(self._code.program, self._columns.source.slot[1]).has_capacity
-        return (
-            Effect.READ_SLOT in reads and has.checked_writes and has.ordinary_keys and not is_small
-        )
+        return (Effect.READ_SLOT in reads) and (not is_small)
 
     def _join(self, call: Call) -> Stage:
         (others, key), node = call.args, self._term.node
@@ -504,7 +499,6 @@ class StageBuilder:
     def _map(self, stage: Stage, following: str, args: Args) -> Stage:
         (key,) = stage.args
         path = self._field(key) or value_path(self._columns, self._applied(key))
-        may_fail = self._columns.exact_errors and stage.method == "map"
         direction = literal_string(args[1]) if args[1:] else "asc"
         is_sorted = following == "sort" and _is_sorted_by_type(self._code, self._term.body, args[0])
         if is_sorted and direction in DIRECTIONS and (order := self._columns.sort_column(path)):
@@ -520,7 +514,7 @@ class StageBuilder:
             "" if q.is_computed(column) and following not in ("distinct", "flatten") else column
         )
         steps = ((Step("map", (column,)),),)
-        return stage._replace(steps=steps, ends=may_fail, options={"column": column})
+        return stage._replace(steps=steps, ends=False, options={"column": column})
 
     def _in_store(self, stage: Stage, call: Call, following: tuple[str, Args]) -> Stage:
         if self._row is None or call.name == "distinct":

@@ -19,7 +19,6 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program, per_program
-from ..frontend.syntax.pipes import as_written
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import calls
 from ..resolve.code.callgraph import CallEdge, call_graph
@@ -61,11 +60,6 @@ def _loops(program: Program, body: Body, nodes: Sequence[n.Node]) -> Iterator[Re
     for node in nodes:
         if isinstance(node, n.While) and not is_single_round(program, node):
             yield Repetition(WHILE, node)
-        elif isinstance(node, n.For) and node.loop_bound is None and not program.has.full_reports:
-            # Every List is finite. Only the report without cost verdicts has this advisory.
-            is_plain = isinstance(as_written(node.iterable), n.Name | n.Field | n.Method | n.Call)
-            if not is_plain:
-                yield Repetition(FOR, node)
     if _passes_functions(nodes):
         yield Repetition(RECURSION, body.root)
 

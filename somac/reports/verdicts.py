@@ -190,7 +190,7 @@ class _Judge:
     def _verdict(self, found: TracedFinding, proof: Proof | None) -> TracedFinding:
         plain = replace(found, verdict=_BY_STATUS[found.status], counted=True)
         if found.is_malformed:
-            return replace(plain, status="fail") if self._program.has.required_proofs else plain
+            return replace(plain, status="fail")
         is_proved = proof is not None and proof.proved
         if found.status == "fail" or found.trace:
             return replace(plain, remarks=(("bug", _PROVER_BUG),) if is_proved else ())

@@ -102,9 +102,7 @@ class BodyChecker:
             return self._response
         if context.declarations.result_ref(body) is None:
             return t.detached(t.join_all(self._results))
-        return t.detached(
-            t.join_all([self._result, *(self._results if self._has.sound_inference else ())])
-        )
+        return t.detached(t.join_all([self._result, *(self._results)]))
 
     def _parameters(self, handler: n.Handler) -> dict[str, Type]:
         """Return the types of the parameters, and convert those that no call site converts."""
@@ -164,7 +162,7 @@ class BodyChecker:
             if has_patches and isinstance(node, (n.Field, n.Method)):
                 kind = patches.as_read(self.context, node, kind)
             self._depth -= 1
-        if self._has.sound_inference and not kind.dynamic and kind.kind != "Unit":
+        if (not kind.dynamic) and (kind.kind != "Unit"):
             is_checked = kind.absence and not self.context.body.is_test
             kind = kind.optional() if is_checked else kind
             if not kind.declared:
@@ -257,9 +255,7 @@ class BodyChecker:
         divisor = found if node.op == "/=" else None
         if node.op != "=":
             context.untested.add(before.cause)
-            if before.absence is Absence.CHECKED or (
-                self._has.sound_inference and before.kind == "Unit"
-            ):
+            if before.absence is Absence.CHECKED or (before.kind == "Unit"):
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")
             right = context.present(value, f"`{node.op}`")
@@ -267,9 +263,6 @@ class BodyChecker:
             found = operators.arithmetic(context, node, node.op[0], before.present, right)
         elif isinstance(value, n.Binary) and (value.op, value.left) == ("/", n.Name(node.name)):
             divisor = context.type(value.right)
-        truncates = divisor is not None and not context.has.exact_division
-        if truncates and divisor is not None and before.kind == divisor.kind == "Int":
-            found = before.present
         if wanted is not None:
             context.facts.annotations[id(node)] = wanted
             how = Conversion(Action.CHECK, wanted, f"variable '{node.name}'")
@@ -357,16 +350,10 @@ class BodyChecker:
                 f"this `match` has no arm for some values of type {subject}, and its result is used"
             )
             context.trap(INEXHAUSTIVE, node, subject, message, "add the missing arms, or `_ -> …`")
-        if self._has.total_matches:
-            must_match = is_total or is_used
-        else:
-            is_sum = any(isinstance(pattern, n.VariantPattern) for pattern in covered)
-            must_match = is_sum and Coverage(context.declarations).covers(rows, [subject.present])
+        must_match = is_total or is_used
         if must_match:
             context.facts.total.add(id(node))
-        return not (
-            must_match if self._has.total_matches else patterns.is_exhaustive(subject, covered)
-        )
+        return not (must_match)
 
     def _require(self, node: n.Require) -> Type:
         if isinstance(node.constraint, n.Binary) and node.constraint.op in operators.ORDERINGS:
@@ -387,13 +374,6 @@ class BodyChecker:
         """Type the condition of a `require`, which is compared with `true`."""
         found = self.infer(node)
         self.context.condition(node, by_truthiness=found.kind == "Bool")
-        if (
-            not self._has.bool_conditions
-            and found.declared
-            and all(one.kind != "Bool" for one in found.options)
-        ):
-            fix = "compare the value, as in `x != ()`"
-            self.context.reject(node, f"`require` takes a Bool, got {found}", fix)
 
     def _ensure(self, node: n.Ensure) -> Type:
         self._test(node.condition)
@@ -421,30 +401,21 @@ class BodyChecker:
             self._results += errors
             if context.declarations.misfit(_ERROR, self._result):
                 context.error_result(node, self._result)
-        if self._has.sound_inference and outcome.members:
+        if outcome.members:
             outcome = outcome.only(lambda option: not always_fails(option))
         fields = context.declarations.fields(outcome)
         if fields is not None and "value" in fields:
             value = fields["value"]
-            return (
-                value
-                if self._has.sound_inference and value.absence is Absence.CHECKED
-                else value.present
-            )
-        unknown = (
-            outcome.members
-            or outcome.kind == "Map"
-            or (outcome.kind == "Shape" and not self._has.sound_inference)
-        )
+            return value if (value.absence is Absence.CHECKED) else value.present
+        unknown = (outcome.members) or (outcome.kind == "Map")
         return t.ANY if unknown else outcome
 
     def _raises(self, errors: list[Type]) -> bool:
         """Return whether these errors come from `try`, and cannot be the handler's result."""
         context, wanted = self.context, self._response or self._result
         return (
-            self._has.passed_failures
-            and all(one.is_outcome for one in errors)
-            and not context.signatures.is_job(context.body)
+            (all(one.is_outcome for one in errors))
+            and (not context.signatures.is_job(context.body))
             and (self._is_generic or bool(context.declarations.misfit(_ERROR, wanted)))
         )
 
@@ -491,7 +462,7 @@ class BodyChecker:
         if found.kind in t.MAPS:
             key = members.listed_key(self.context, iterable, found)
             return t.shape({"key": key, "value": found.element}, name=found.name and "entry")
-        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes") if self._has.sound_inference else ()))
+        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes")))
         if found.declared and found.kind in scalars:
             message = f"`for` takes a List, a Map or a String, got {found}"
             return self.context.reject(iterable, message, "to count, write `range(0, n)`")
@@ -524,7 +495,7 @@ class BodyChecker:
                 if not left:
                     last = t.unsettled(self.flow.get(var) or t.ANY)
                     self._write(inner, self.as_declared(self._annotated.get(var, last), last))
-                elif self._has.sound_inference and var is not None:
+                elif var is not None:
                     self.narrowing.invalidate(var)
             loop = _Loop(self.flow.mark())
             self._loops.append(loop)
@@ -532,8 +503,7 @@ class BodyChecker:
             self._loops.pop()
             changed = self.flow.merge([{}, *loop.exits, self.flow.undo(loop.mark)])
             if not any(
-                id(node) not in var.loops if isinstance(var, Var) else self._has.sound_inference
-                for var in changed
+                id(node) not in var.loops if isinstance(var, Var) else True for var in changed
             ):
                 break
         return loop.breaks
@@ -578,7 +548,7 @@ class BodyChecker:
             self.narrowing.assume(node.body, True)
             passed = self._with_present_fields(var, self.flow.get(var) or argument)
         for fact, known in (self.flow.undo(mark) or {}).items():
-            if known is None and self._has.sound_inference and not isinstance(fact, Var):
+            if (known is None) and (not isinstance(fact, Var)):
                 self.flow.set(fact, None)  # the lambda may have deleted that key
         self._returned = outer
         self.context.facts.types[id(node)] = t.LAMBDA
@@ -596,8 +566,6 @@ class BodyChecker:
     def _lambda(self, node: n.Lambda) -> Type:
         """Type a lambda that is not applied on the spot. Its code must work for any argument."""
         self.apply(node, t.ANY)
-        if not self._has.sound_inference:
-            return t.LAMBDA
         function, name = self.context.scopes.functions[id(node)], str(id(node))
         captured = {var: self.flow.get(var) for var in (*function.captures, *function.copies)}
         self._closures[name] = _Closure(node, captured)
@@ -649,9 +617,7 @@ class BodyChecker:
     def _list(self, node: n.ListLit) -> Type:
         items = [self.infer(item) for item in node.items]
         found = list_literal(items)
-        is_mixed = (
-            self._has.sound_inference and found.element.dynamic and bool(t.join_all(items).members)
-        )
+        is_mixed = (found.element.dynamic) and (bool(t.join_all(items).members))
         is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
         found = t.tuple_of(items) if is_tuple else found
         if is_mixed and found.parts and any(one.kind == "Record" for one in items):

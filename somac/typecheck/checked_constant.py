@@ -161,7 +161,7 @@ class CheckedConstant:
 
     def _ordered(self, call: n.Call) -> Callable[..., Value] | None:
         match call.name, call.args:
-            case "sort", (rows, *_) if self._program.has.typed_sort:
+            case "sort", (rows, *_):
                 return self._sorted_items(self._types.of(rows))
             case "sort_by", (_, _, *_):
                 return self._sorted_rows(call.args)

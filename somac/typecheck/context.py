@@ -143,8 +143,7 @@ class BodyContext:
         for leaf, found in self.results(node):
             if found.kind == "Bool" and not found.absence:
                 continue
-            if self.has.bool_conditions:
-                self.convert(leaf, Action.CONDITION)
+            self.convert(leaf, Action.CONDITION)
             if found.dynamic:
                 self.trap(CONDITION, leaf, found)
                 continue
@@ -155,8 +154,7 @@ class BodyContext:
     def note_deletion(self, slot: str) -> None:
         """Forget which keys a slot has, here and after every call of this body."""
         self.signatures.deleted.setdefault(id(self.body.root), set()).add(slot)
-        if self.has.sound_inference:
-            self.narrowing.forget_keys(slot)
+        self.narrowing.forget_keys(slot)
 
     def report(
         self,
@@ -181,7 +179,7 @@ class BodyContext:
         found = self.type(node)
         if self.flow.reachable:
             self.untested.add(found.cause)
-        if found.absence is Absence.CHECKED or (self.has.sound_inference and found.kind == "Unit"):
+        if found.absence is Absence.CHECKED or (found.kind == "Unit"):
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
             fix = f"test `{text} != ()` with `if` or `require` first, or give a default with `??`"
@@ -240,12 +238,7 @@ class BodyContext:
     def _may_be_reply(self, found: Type) -> bool:
         """Return whether this may be the result of a request, which a job returns to fail."""
         sends = effects_of(self.resolution.program).summary(self.body) & Effect.NETWORK
-        return (
-            self.has.sound_inference
-            and bool(sends)
-            and found.kind == "Map"
-            and found.element.dynamic
-        )
+        return (bool(sends)) and (found.kind == "Map") and (found.element.dynamic)
 
     def _is_failure(self, found: Type, wanted: Type) -> bool:
         if found.is_error:
@@ -255,7 +248,7 @@ class BodyContext:
     def _check_failure(self, node: n.Node, found: Type, how: Conversion) -> None:
         if not found.is_response:
             self.error_result(node, how.wanted)
-        elif self.has.enforced_types and how.omit and found.parts and t.is_specific(how.wanted):
+        elif (how.omit) and (found.parts) and (t.is_specific(how.wanted)):
             self.fits(node, found.parts[0], how)
             if self.body.handler and self.body.handler.response:  # callers see what clients do
                 self.coerce(node, t.ANY, how._replace(returned=True))
@@ -273,9 +266,7 @@ class BodyContext:
     def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
         """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
         if self.declarations.misfit(found, how.wanted, how.omit) is not None:
-            action = (
-                Action.CHECK if self.has.enforced_types and how.wanted.ref else None
-            )  # it may still be run
+            action = Action.CHECK if (how.wanted.ref) else None  # it may still be run
         else:
             action = action_for(self.declarations, found, how.wanted)
             if action and (parts := self._literal_parts(node, found, how)):
@@ -340,9 +331,7 @@ class BodyContext:
         elif isinstance(node, n.Match):
             for arm in node.arms:
                 yield from self.results(arm.body)
-            if found.absence is Absence.CHECKED and not self.has.total_matches:
-                yield node, found
-        elif self.has.sound_inference and isinstance(node, n.For):
+        elif isinstance(node, n.For):
             yield node, t.UNIT  # the value of a loop without iterations
         else:
             yield node, self._as_written(node, found)
@@ -373,7 +362,7 @@ class BodyContext:
                 return self._common_field(owner, name)
             else:
                 known |= fields
-        is_closed = self.has.sound_inference and subject is not None and bool(known)
+        is_closed = (subject is not None) and (bool(known))
         strict = not entries and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):
@@ -386,7 +375,7 @@ class BodyContext:
         found = []
         for one in owner.options:
             fields = self.declarations.fields(one)
-            is_known = self.has.sound_inference and (fields is not None or one.is_response)
+            is_known = fields is not None or one.is_response
             found.append((fields or {}).get(name, t.UNIT if is_known else t.ANY).when_read)
         return t.join_all(found)._replace(origin=None, owner="")
 

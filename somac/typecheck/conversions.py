@@ -88,26 +88,24 @@ def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action 
     is_number = found.kind in t.NUMBERS and found.absence <= wanted.absence
     if wanted.ref.constraints:
         return Action.CHECK
-    if not declarations.has.enforced_types:
-        return Action.WIDEN if wanted.kind == "Decimal" else Action.ADAPT
     return Action.WIDEN if is_number else Action.CHECK
 
 
 def is_widened(declarations: Declarations, wanted: Type) -> bool:
     """Return whether Ints become this type. Before edition 2028, a Float may stay an Int."""
-    return wanted.kind == "Decimal" or (wanted.kind == "Float" and declarations.has.enforced_types)
+    return wanted.kind == "Decimal" or (wanted.kind == "Float")
 
 
 class _Comparison:
     def __init__(self, declarations: Declarations) -> None:
-        self._declarations, self._is_enforced = declarations, declarations.has.enforced_types
+        self._declarations, self._is_enforced = declarations, True
         self._seen: set[tuple[str, str]] = set()  # records may be recursive
 
     def differs(self, found: Type, wanted: Type) -> bool:
         if wanted.dynamic or found.kind in ("Never", "Unit"):
             return False
         is_unproved = found.dynamic or (found.absence and not wanted.absence)
-        if (self._is_enforced and is_unproved) or (wanted.ref and wanted.ref.constraints):
+        if (is_unproved) or (wanted.ref and wanted.ref.constraints):
             return True
         return any(self._member_differs(one, wanted) for one in found.options)
 
@@ -130,7 +128,7 @@ class _Comparison:
             self._seen.add((found.name, wanted.name))
         given, fields = self._declarations.fields(found), self._declarations.fields(wanted) or {}
         if given is None:
-            return self._is_enforced or any(self.differs(t.ANY, field) for field in fields.values())
+            return True
         is_narrowed = found.name == wanted.name and given.keys() == fields.keys()
         if is_narrowed and all(given[name] in (one, one.present) for name, one in fields.items()):
             return False  # the record itself, after a test of its optional fields

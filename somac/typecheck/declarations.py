@@ -90,7 +90,7 @@ class Declarations:
 
     def nullable(self, record: str) -> set[str]:
         """Return the names of the fields that a record has as `()` unless they are given."""
-        if not self.has.plain_records or self.program.records[record].partial:
+        if self.program.records[record].partial:
             return set()
         return {name for name, kind in self._fields[record].items() if kind.absence or kind.dynamic}
 
@@ -137,7 +137,7 @@ class Declarations:
 
     def slot_key(self, slot: n.Slot) -> Type:
         """Return the type of a slot's keys. Before edition 2028, a single key is a String."""
-        is_keyed = self.has.typed_keys and len(slot.type.args) == 2
+        is_keyed = len(slot.type.args) == 2
         found = self.type(slot.type.args[0]) if is_keyed else t.STRING
         return found if found.format or found.kind in ("Int", "Variant", "List") else t.STRING
 
@@ -287,7 +287,7 @@ class Declarations:
         if value.kind != wanted.kind:
             widens = value.kind == "Int" and wanted.kind in t.NUMBERS
             return None if widens else _different(value, wanted)
-        if value.parts and wanted.kind == "List" and self.has.sound_inference:
+        if (value.parts) and (wanted.kind == "List"):
             parts = wanted.parts or (wanted.element,) * len(value.parts)
             if len(parts) != len(value.parts) or any(map(self.misfit, value.parts, parts)):
                 return _different(value, wanted)
@@ -304,7 +304,7 @@ class Declarations:
     def _record_misfit(self, value: Type, wanted: Type, wider: bool) -> Misfit | None:
         if value.kind == "Map":
             cannot_be = value.is_response or not value.element.dynamic
-            return _different(value, wanted) if self.has.sound_inference and cannot_be else None
+            return _different(value, wanted) if (cannot_be) else None
         if value.kind == "Shape":
             return next(self.field_misfits(value, wanted.name, wider), None)
         pair = value.name, wanted.name, wider

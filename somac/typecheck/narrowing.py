@@ -167,7 +167,7 @@ class Narrowing:
         var = self.variable(condition)
         if var in self._conditions:  # with little depth left, as such names can form a chain
             value, path = self._conditions[var]
-            if not self._has.sound_inference or path == self.path(value):
+            if path == self.path(value):
                 self.assume(value, truth, TYPED_DEPTH - 2)
         elif truth:
             self.set_present(condition)
@@ -177,9 +177,9 @@ class Narrowing:
         owner = self._type(container)
         fields = self._declarations.fields(owner) or {}
         value = fields.get(literal_string(key) or "", owner.element)
-        if truth and not (value.absence and (self._has.sound_inference or value.omissible)):
+        if truth and not (value.absence):
             self.establish(self.entry(container, key))
-            if not self._has.sound_inference or self.variable(container):
+            if self.variable(container):
                 self._set_key_of(key, self.container(container))
 
     def _set_key_of(self, key: n.Node, container: Hashable) -> None:
@@ -193,15 +193,13 @@ class Narrowing:
         name, args = _call_parts(value)
         if name in _TYPE_TESTS and args:
             self.forget(args[0])
-            if not self._has.sound_inference or (holds == "==") != (
-                literal_string(other) == "Unit"
-            ):
+            if (holds == "==") != (literal_string(other) == "Unit"):
                 self.set_present(args[0])
         elif name in ("len", "length") and args:
-            if not (self._has.sound_inference and _may_be_zero(op, other, truth)):
+            if not (_may_be_zero(op, other, truth)):
                 self.establish(("filled", self.path(args[0])))
         elif isinstance(other, n.ListLit) and not other.items:
-            if not self._has.sound_inference or holds == "!=":
+            if holds == "!=":
                 self.establish(("filled", self.path(value)))
         elif isinstance(other, n.Unit):
             if holds == "!=":
@@ -217,7 +215,7 @@ class Narrowing:
     def _succeeded(self, outcome: n.Expr) -> None:
         """Record that a result has no `error`, so that it has its other fields."""
         var = self.variable(outcome)
-        known = self._flow.get(var) if self._has.sound_inference else None
+        known = self._flow.get(var)
         if known is None:
             return
         value = (known.fields or {}).get("value")
@@ -229,11 +227,7 @@ class Narrowing:
     def _is_present(self, node: n.Expr) -> bool:
         known = self._flow.get(self.variable(node))
         if known is not None:
-            return (
-                not known.absence
-                and known.kind != "Unit"
-                and not (self._has.sound_inference and known.dynamic)
-            )
+            return not known.absence and known.kind != "Unit" and not (known.dynamic)
         return type(node) in n.SCALAR_LITERAL_TYPES
 
 

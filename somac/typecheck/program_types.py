@@ -20,7 +20,6 @@ from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
 from .findings import (
-    INFERRED,
     INVALID_LITERAL,
     MISMATCH,
     UNUSABLE_ARGUMENT,
@@ -72,7 +71,7 @@ class ProgramTypes:
 
     def __init__(self, program: Program, infers: bool = True, only: set[int] | None = None) -> None:
         self._only = only
-        self.signatures = Signatures(program, infers)
+        self.signatures = Signatures(program, True)
         self.declarations = self.signatures.declarations
         self.facts = NodeFacts()
         self._contexts: dict[int, BodyContext] = {}
@@ -87,7 +86,7 @@ class ProgramTypes:
             if self._covers(group[0]):
                 self._check_group([body for body in group if not body.native])
         for body in filter(self._covers, self.signatures.graph.bodies):
-            if body.kind in ENTITY_BODIES and program.has.typed_keys:
+            if body.kind in ENTITY_BODIES:
                 self._check_with_typed_id(body)
             if (context := self._contexts.pop(id(body.root), None)) is not None:
                 self._found += _first_of_each_cause(self._reported(body, context.mismatches))
@@ -178,11 +177,7 @@ class ProgramTypes:
     @cached_property
     def mismatches(self) -> list[Mismatch]:
         """The type errors. Those that edition 2027 did not find are INFERRED before 2028."""
-        if self.declarations.has.sound_inference or not self._found:
-            return self._found
-        known = ProgramTypes(self.declarations.program, infers=False, only=self._only)._found
-        spans = {one.span for one in known}
-        return known + [one._replace(kind=INFERRED) for one in self._found if one.span not in spans]
+        return self._found
 
     @cached_property
     def traps(self) -> list[Trap]:
@@ -204,7 +199,7 @@ class ProgramTypes:
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
-        return self.declarations.has.enforced_types and not (self.facts.too_deep or self._found)
+        return not (self.facts.too_deep or self._found)
 
     def decisions(self) -> list[Mapping[int, object]]:
         """Return all that later phases can learn about a node besides its type, by its id."""
@@ -262,7 +257,7 @@ class ProgramTypes:
     def compared_enums(self, node: n.Binary) -> list[str]:
         """Return the sum types whose variants an operator orders, which it can since 2028."""
         sides = self.of(node.left), self.of(node.right)
-        return compared_enums(node.op, *sides) if self.declarations.has.typed_order else []
+        return compared_enums(node.op, *sides)
 
     def field_access(self, node: n.Field) -> str:
         """Return what `x.name` reads on a Map: "entry", "property" or "either" (entry first).
@@ -274,8 +269,6 @@ class ProgramTypes:
             return self.facts.properties[id(node)]
         if node.name not in HIDDEN_FIELDS:
             return "entry"
-        if not self.declarations.has.own_fields:
-            return "property"
         if any(node.name in (self.declarations.fields(one) or ()) for one in owner.options):
             return "entry"
         if node.name == "size" and has_byte_size(self.declarations, owner):

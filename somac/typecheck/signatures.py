@@ -25,7 +25,7 @@ class Signatures:
     """
 
     def __init__(self, program: Program, infers: bool = True) -> None:
-        self.program, self.infers = program, infers
+        self.program, self.infers = program, True
         self.declarations = Declarations(program)
         self.graph = call_graph(program)
         self.results: dict[int, Type] = {}
@@ -57,10 +57,7 @@ class Signatures:
 
         Before edition 2028 only the response drops it, so the route must have no other callers.
         """
-        if self.declarations.has.enforced_types:
-            return not self._is_helper(body)
-        is_called = any(not edge.caller.is_test for edge in self.graph.callers(body))
-        return bool(body.handler and body.handler.routes) and not is_called
+        return not self._is_helper(body)
 
     def _is_helper(self, body: Body) -> bool:
         return id(body.handler) in self._unrouted or body.name.startswith("_")
@@ -71,7 +68,7 @@ class Signatures:
 
     def is_authenticated(self, body: Body) -> bool:
         """Return whether every request that reaches a handler has a user."""
-        return self.declarations.has.sound_inference and id(body.root) not in self._anonymous
+        return id(body.root) not in self._anonymous
 
     @cached_property
     def marked(self) -> set[str]:

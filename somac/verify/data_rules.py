@@ -53,7 +53,7 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
         if isinstance(rule, Diagnostic):
             wrong.append(rule)
             continue
-        rule = rewrite(rule, optional_chain) if program.has.optional_chaining else rule
+        rule = rewrite(rule, optional_chain)
         cell = _owner(program, rule)
         rule = rule if cell is None else resolve_slot_names(program, cell, rule)
         if cell is not None and isinstance(rule := expanded(program, cell, rule), Diagnostic):

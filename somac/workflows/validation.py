@@ -73,8 +73,6 @@ def problems_of(resolution: Resolution, cell: n.Cell, flow: n.Workflow) -> Probl
 
 
 def _header(program: Program, cell: n.Cell, flow: n.Workflow) -> Problems:
-    if not program.has.passed_failures:
-        yield "workflows need edition 2028", flow, 'set `edition = "2028"` in soma.toml'
     first = flow.params[0].type if flow.params else None
     if first is None or first.optional or first.name not in ("String", "Int", "UUID"):
         fix = "declare a String, an Int or a UUID first"

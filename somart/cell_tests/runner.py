@@ -136,7 +136,7 @@ def _is_in(file: Path, program: ProgramSpec, cell: type[Cell]) -> bool:
 
 def _has_several_files(program: ProgramSpec) -> bool:
     """Return whether the report is organized by file. That of older editions never is."""
-    return program.isolates_tests and len(program.source_map.sources) > 1
+    return len(program.source_map.sources) > 1
 
 
 def _title(program: ProgramSpec, cell: type[Cell]) -> str:
@@ -205,7 +205,7 @@ class _TestRunner:
     def _start_failure(self) -> str:
         """Run the start hook, if a node serves no call without it, and return its error."""
         cell = served_cell(self._app.spec)
-        if self._app.spec.needs_start_hook and cell and (name := start_hook(cell.soma_handlers)):
+        if cell and (name := start_hook(cell.soma_handlers)):
             try:
                 self._app.call(cell.soma_name, name, caller=SYSTEM)
             except SomaError as error:

@@ -75,9 +75,7 @@ class Scenario:
             TESTED_READER.reset(reader)
             TESTED_CODECS.reset(token)
         app = self.portal.value
-        if app.spec.isolates_tests and self.portal.call(
-            self._clock.job_errors.has_pending_crash, app
-        ):
+        if self.portal.call(self._clock.job_errors.has_pending_crash, app):
             raise AssertionError("a job has crashed, and has not succeeded since")
 
     def _read_file(self, content: Value, part: slice) -> Value:

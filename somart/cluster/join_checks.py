@@ -90,9 +90,7 @@ def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str],
     with suppress(SomaError):  # the engine reports a locked or damaged directory
         for change in data.breaking_changes(spec):
             message = f"the stored data is incompatible with this program: {change}"
-            if spec.has.enforced_schema:
-                raise BootError(message)
-            log(f"warning: {message}")
+            raise BootError(message)
 
 
 def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:

@@ -42,7 +42,7 @@ from .values.number_coercion import as_int
 from .values.numbers import int_to_float
 from .values.string_format import excerpt
 from .values.string_order import sortable
-from .values.value_types import Lambda, Value, Variant
+from .values.value_types import Lambda, Value
 
 __all__ = [
     "add",
@@ -383,15 +383,6 @@ def matches(v: Value, literal: Value) -> bool:
 def no_arm(v: Value) -> SomaError:
     """Return the error of an exhaustive `match` whose subject has another type or version."""
     return type_error(f"no arm of this `match` matches {excerpt(v)}")
-
-
-def unmatched(v: Value, only: str = "") -> None:
-    """Raise `no_arm`, except for values for which released programs expect `()` of a `match`.
-
-    Those are `()` itself and, if a sum type is given in `only`, the values of all other types.
-    """
-    if v is not None and (not only or (type(v) is Variant and v.type_name == only)):
-        raise no_arm(v)
 
 
 def in_range(v: Value, low: int, high: int) -> bool:

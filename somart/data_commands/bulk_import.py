@@ -98,7 +98,7 @@ class BulkImport:
         if request.action == "open":
             await self._end(keeps_file=True)
             loader = getattr(self._app.engine, "bulk_loader", lambda: None)()
-            if loader is None or not self._app.spec.has.checked_writes:
+            if loader is None:
                 return BulkResponse()
             self._load = _Load(self._app, loader)
             return await self._load.describe()

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
@@ -53,8 +52,6 @@ COMPILER = "_compiler"
 """The directory of a package to which `soma build --eval` copies the compiler."""
 
 _HANDLER = "_soma_eval"
-_ESCAPED_BRACE = re.compile(r"(?<!\\)(\\\\)*\\u007[bd]")
-"""The sign of a value that was pasted from the usual output."""
 
 
 class StatedCaller(msgspec.Struct):
@@ -138,8 +135,6 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
     variables = {} if request.variables is None else decode(*request.variables)
     if not isinstance(variables, dict):
         raise SomaError("invalid request: the variables are not a Map")
-    if request.write and _ESCAPED_BRACE.search(request.code) and not app.spec.has.modern_syntax:
-        raise SomaError("this edition has no `\\u` escapes: print the value with --literal")
     clock, stated = _Deadline(), _stated_request(app, request.by)
     compiled = await _compile(app, request, list(variables))
     cell, method = _bind(app, compiled["python"], compiled["files"], clock, stated)
@@ -200,7 +195,7 @@ def _printed(request: EvalRequest, app: App, value: Value) -> str | None:
     if value is None:
         return None
     if request.literal:
-        return Literals(app.spec.types, app.spec.has.modern_syntax).of(value)
+        return Literals(app.spec.types, True).of(value)
     return inert_text(described(value))
 
 

@@ -135,8 +135,7 @@ class RecoveredRows:
                 return "unchanged"
             if not self._replaces:
                 return "kept"
-        is_typed = self._app.spec.has.checked_writes
-        slot.set(key, slot.checked(key, row.value) if is_typed else row.value)
+        slot.set(key, (slot.checked(key, row.value)))
         transaction = CURRENT.get()
         entry = transaction.get(slot.table, stored_key)
         if entry is not None and 0 < row.expires < entry.expires:  # a token gets no second life

@@ -449,9 +449,9 @@ class _Step:
             old = transaction.get(target.table, target.stored_key(transaction, text(key)))
             stored, put = target.decl.state_of(old), partial(target.place, key)
         else:
-            if self._app.spec.has.checked_writes and key is not None:
+            if key is not None:
                 value = target.checked(key, value)
-            elif self._app.spec.has.checked_writes:
+            else:
                 value = self._app.codecs.checked(value, target.name, self._row_types[name])
             if key is None:
                 target.append(value)

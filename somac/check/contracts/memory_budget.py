@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from somart.core.base.units import format_size
 
@@ -79,18 +79,10 @@ def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     peak = peak_of(cell, context.resolution)
     name = cell.name
     children = [c for s in sections(cell, n.Interior) for c in s.cells]
-    if context.program.has.full_reports:
-        for child in children:
-            peak.add(peak_of(child, context.resolution))
-        yield _estimate(f"cell '{name}'", entry, peak, budget)
-        return
-    yield _verdict(cell, entry, peak, budget, name, name)
-    if children:
-        for child in children:
-            peak.add(peak_of(child, context.resolution))
-        yield _verdict(
-            cell, entry, peak, budget, f"{name} (aggregate with interior)", f"{name} (aggregate)"
-        )
+    for child in children:
+        peak.add(peak_of(child, context.resolution))
+    yield _estimate(f"cell '{name}'", entry, peak, budget)
+    return
 
 
 def check_program_budget(context: CheckContext) -> Iterator[Diagnostic]:
@@ -186,46 +178,3 @@ def _estimate(owner: str, entry: n.ScaleEntry, peak: PeakMemory, budget: int) ->
         f" {format_size(RUNTIME_BYTES)} for the runtime; a node can use more"
     )
     return proven("N197", f"≈ {message}\n{assumed}", entry)
-
-
-def _verdict(
-    cell: n.Cell,
-    entry: n.ScaleEntry,
-    peak: PeakMemory,
-    budget: int,
-    proof_name: str,
-    open_name: str,
-) -> Diagnostic:
-    declared = format_size(budget)
-    if peak.reasons:
-        shown = [f"      → {reason}" for reason in peak.reasons[:REASONS_SHOWN]]
-        more = len(peak.reasons) - len(shown)
-        shown += [f"      → … ({more} more)"] if more else []
-        message = (
-            f"advisory: cell '{open_name}' declares budget {declared}; bounded portion is"
-            f" {format_size(peak.bounded)}, but the following handlers call unbounded builtins so"
-            " the proof is incomplete:"
-        )
-        fix = f"bound these calls in cell '{cell.name}', or treat the budget as an estimate"
-        return replace(
-            warning("W196", "\n".join((message, *shown)), entry, fix), has_own_label=True
-        )
-    if peak.total > budget:
-        return error(
-            "E195",
-            "other",
-            f"budget exceeded in cell '{cell.name}': proven peak {format_size(peak.total)}"
-            f" > declared budget {declared}",
-            entry,
-            f"raise `memory` in the scale of '{cell.name}', or bound its slots with `capacity`"
-            " and `max_value_bytes`",
-        )
-    breakdown = (
-        f"    breakdown: slots {format_size(peak.slots)} + max-handler {format_size(peak.handler)}"
-        f" + state {format_size(peak.state)} + runtime {format_size(peak.runtime)}"
-    )
-    message = (
-        f"✓ budget proven for cell '{proof_name}': peak ≤ {format_size(peak.total)}"
-        f" ≤ declared {declared}\n{breakdown}"
-    )
-    return proven("N197", message, entry)

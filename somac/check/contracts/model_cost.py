@@ -137,8 +137,7 @@ def _advisory(cell: n.Cell, section: n.Cost, axis: str, why: str) -> Diagnostic:
 def _within(section: n.Cost, axis: str, peak: int, limit: int, context: CheckContext) -> Diagnostic:
     unit = UNITS[axis]
     claim = f"✓ cost: '{axis}' bound proven"
-    if context.program.has.full_reports:
-        claim = f"≈ cost: '{axis}' estimated from the declared limits of its calls"
+    claim = f"≈ cost: '{axis}' estimated from the declared limits of its calls"
     message = f"{claim} — peak {peak} {unit} ≤ declared {limit} {unit}"
     return proven("N194", message, section)
 

@@ -45,7 +45,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 "use a comparison, such as `slot.len <= 100`",
             )
         if not body.native:
-            yield from _divisions(context, nodes)
             yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
@@ -104,24 +103,6 @@ def _never_false(root: n.Node) -> bool:
     if isinstance(root, n.Binary):
         return root.op in "+-*/%"
     return isinstance(root, n.Int | n.Float | n.Str | n.Duration | n.Percent | n.ListLit | n.Unit)
-
-
-def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
-    for node in nodes:
-        if not (isinstance(node, n.Assign) and context.program.truncates(node)):
-            continue
-        if not isinstance(node.divisor, n.Float):
-            yield advice(
-                "A303",
-                f"'{_format_assignment(node)}' truncates when both sides are Int,"
-                " unlike '/' elsewhere",
-                node,
-                f"write `{node.name} = idiv({node.name}, …)` for integer division",
-            )
-
-
-def _format_assignment(node: n.Assign) -> str:
-    return f"{node.name} /= …" if node.op == "/=" else f"{node.name} = {node.name} / …"
 
 
 def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
@@ -215,7 +196,7 @@ def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
 
 def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
-    outcome = "rejects the write" if context.program.has.failing_invariants else "passes"
+    outcome = "rejects the write"
     for body in context.bodies:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):

@@ -20,7 +20,7 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on attempted indexing, and on operators and calls used as in other languages."""
     builtin = "range" not in context.handler_names
     for body in context.bodies:
-        takes_lists = context.program.has.further_arguments and not body.native
+        takes_lists = not body.native
         for block in context.nodes(body.root):
             if isinstance(block, n.Block):
                 for before, after in pairwise(block.statements):

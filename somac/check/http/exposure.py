@@ -7,7 +7,6 @@ from ...frontend.editions import under_edition
 from ...frontend.program import Program
 from ...manifest import Manifest
 from ..context import CheckContext
-from ..legacy.exposure import check_exposure
 from ..names.unknown_annotations import check_annotations
 
 
@@ -15,8 +14,5 @@ def exposure_diagnostics(program: Program, manifest: Manifest) -> tuple[Diagnost
     """Return the diagnostics that a node logs at startup, or that keep it from starting."""
     context = CheckContext(program, manifest)
     annotations = (one for cell in program.all_cells for one in check_annotations(cell, context))
-    found = (
-        *(one for one in annotations if one.code in ("A107", "A410")),
-        *check_exposure(context),
-    )
+    found = (*(one for one in annotations if one.code in ("A107", "A410")),)
     return tuple(under_edition(one, program.edition) for one in found)

@@ -94,8 +94,7 @@ def _check_routes(program: Program) -> Iterator[Diagnostic]:
     yield from forms_without_routes(program)
     if not (routed or shaping):
         return
-    if program.has.trap_errors:
-        yield from _unknown_options(program)
+    yield from _unknown_options(program)
     writing = writing_bodies(program)
     valid = []
     for handler in routed:

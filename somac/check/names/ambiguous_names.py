@@ -30,8 +30,7 @@ def check_ambiguous_names(context: CheckContext) -> Iterator[Diagnostic]:
             cells = [cell for cell, _ in program.slots_for(body.cell, target.name)]
             if len(cells) > 1:
                 fix = "rename one of the slots, or call a handler of its cell"
-                if program.has.file_scopes:
-                    fix = "write " + " or ".join(f"`{cell.name}.{target.name}`" for cell in cells)
+                fix = "write " + " or ".join(f"`{cell.name}.{target.name}`" for cell in cells)
                 yield _ambiguous("slot", found[1].name, cells, node, fix)
 
 

@@ -30,7 +30,7 @@ _LISTED_RIVALS = 3
 def check_import_order(context: CheckContext) -> Iterator[Diagnostic]:
     """Check the option `main`, and warn of the names that nothing pins."""
     yield from _invalid_marks(context.program)
-    if context.program.has.file_scopes and _is_whole_program(context):
+    if _is_whole_program(context):
         yield from _unpinned_cell(context.program)
         yield from _unpinned_namesakes(context.program)
 

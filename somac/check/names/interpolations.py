@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import TEMPLATE_FILLERS
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice
 from ..traps.strings import interpolation_fix
 from .name_errors import NameChecker, UnresolvedName, inside_try
@@ -37,17 +35,6 @@ def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
                     )
 
 
-def literal_interpolations(context: CheckContext) -> Iterator[n.Hole]:
-    """Yield the interpolations that parse but stay literal text, except in `render` templates."""
-    for body in context.bodies:
-        nodes, scopes = context.nodes(body.root), context.resolution.scopes(body)
-        left = _templates(nodes)
-        if not body.native:
-            for node in nodes:
-                if isinstance(node, n.Hole) and not scopes.runs(node) and id(node) not in left:
-                    yield node
-
-
 def _check_interpolation(
     names: NameChecker, part: n.Hole, fills: bool, caught: bool
 ) -> Iterator[Diagnostic]:
@@ -65,8 +52,7 @@ def _check_interpolation(
                 interpolation_fix(part),
             )
         return
-    strict = names.program.has.resolved_names
-    late = None if strict else _late_call(names, part.expr)
+    late = None
     if late is not None:
         yield advice(
             "A301",
@@ -81,14 +67,13 @@ def _check_interpolation(
         yield from () if caught else certain
         return
     first = names.unresolved[0]
-    if strict:
-        message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
-        brace = "{{" if names.program.has.modern_syntax else '{\\"{\\"}'
-        fix = f"define the name, or write a literal brace as `{brace}`"
-        yield Diagnostic(
-            "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
-        ).about(first.name, first.finding.suggestion)
-        return
+    message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
+    brace = "{{"
+    fix = f"define the name, or write a literal brace as `{brace}`"
+    yield Diagnostic(
+        "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
+    ).about(first.name, first.finding.suggestion)
+    return
     if not fills and _misspelt(first, part):
         yield Diagnostic(
             "E208",
@@ -107,19 +92,6 @@ def _check_interpolation(
         "define the variable before this string, unless it is a placeholder for `render`",
         first.finding.hint,
     ).about(first.name, first.finding.suggestion)
-
-
-def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
-    """Return the name of a builtin in `expr` that interpolations do not call, or None.
-
-    These builtins were added later, and calling them would change existing programs.
-    """
-    resolution, body = names.context.resolution, names.body
-    for node in calls(walk(expr)):
-        target = resolution.function(body, node)
-        if isinstance(target, BuiltinCall) and target.builtin.late:
-            return node.name
-    return None
 
 
 def _misspelt(unresolved: UnresolvedName, part: n.Hole) -> bool:

@@ -289,10 +289,9 @@ class NameChecker:
         related = {
             known for known, row in BUILTINS.items() if row.supported and is_related(name, known)
         }
-        if self.program.has.deprecations:
-            from ...reference.entries import entries  # only an error needs the documentation
+        from ...reference.entries import entries  # only an error needs the documentation
 
-            related -= {known for known, entry in entries().items() if entry.is_deprecated}
+        related -= {known for known, entry in entries().items() if entry.is_deprecated}
         return related
 
     def _malformed_failure(self, call: n.Call) -> Diagnostic:
@@ -391,7 +390,7 @@ class NameChecker:
     def _unknown_slot(self, node: n.Field | n.Method) -> Diagnostic | None:
         """Return the error for `Cell.name`, which loading leaves only if it names nothing."""
         owner = node.target
-        if not (isinstance(owner, n.Name) and self.program.has.file_scopes):
+        if not (isinstance(owner, n.Name)):
             return None
         cell = self.program.cells_by_name.get(owner.name)
         is_value = (

@@ -31,8 +31,6 @@ _HEADER_COMMENT = re.compile(r"(?://.*\n)+\n")
 def check_visibility(context: CheckContext) -> Iterator[Diagnostic]:
     """Check what each file uses of the others. Tests may use everything."""
     program = context.program
-    if not program.has.file_scopes:
-        return
     yield from _private_slots(context)
     yield from _ignored_dependencies(context)
     missing: dict[tuple[Source, Source], Reference] = {}

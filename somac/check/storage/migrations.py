@@ -7,8 +7,6 @@ from dataclasses import replace
 from functools import partial
 from itertools import takewhile
 
-from somart.core.base.editions import LATEST
-
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.migrations import conversions_of, next_conversion, steps_of
@@ -146,9 +144,6 @@ def _unsupported(cell: n.Cell, first: n.Migration, context: CheckContext) -> Ite
         )
         fix = "add a slot with the new type, and let the handlers fall back to the old one"
         yield _error("E390", message, first, fix)
-    elif not context.program.has.migrations:
-        fix = f'add `edition = "{LATEST}"` to [package] in soma.toml, and deploy that first'
-        yield _error("E390", "migrations need an edition", first, fix)
 
 
 def _slots(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:

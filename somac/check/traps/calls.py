@@ -12,7 +12,7 @@ from ...frontend.expansion.typed_literals import is_inline_list
 from ...frontend.program import sections
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...typecheck.model import SCALARS
 from ..context import CheckContext
@@ -27,7 +27,7 @@ def _is_negative(at: int) -> Callable[[BuiltinUse], bool]:
 _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
     (
         "min max",
-        lambda use: len(use.args) == 1 and not use.context.program.has.further_arguments,
+        lambda use: False,
         "returns a single argument unchanged",
         "for a List, write `sort(xs) |> first()` or `last()`",
     ),
@@ -178,26 +178,12 @@ def _shared_targets(machines: list[n.Machine]) -> set[str]:
 
 
 def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    reports_all = context.program.has.full_reports  # older programs may use `entries`
     for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
         if one.slot is None or one.slot[1].type.name != "Map":
             continue
-        node, slot = one.node, one.slot[1]
-        if isinstance(node, n.Field | n.Method) and node.name == "entries" and reports_all:
+        node = one.node
+        if (isinstance(node, n.Field | n.Method)) and (node.name == "entries"):
             at = node.span.source.text.index("entries", node.target.span.end)
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")
             yield trap("A437", message, node, "use `keys` or `values`", edit)
-        elif one.name == "set" and len(one.args) == 2 and not context.program.has.exact_strings:
-            is_untyped = context.types.declarations.type(slot.type).element.dynamic
-            if is_untyped and _may_be_json(context, body, one.args[1]):
-                message = f"`{slot.name}.get` parses this String if it looks like JSON"
-                fix = "declare the slot's values as String, or store the String in a record"
-                yield trap("A435", message, one.args[1], fix)
-
-
-def _may_be_json(context: CheckContext, body: Body, value: n.Expr) -> bool:
-    is_given = isinstance(value, n.Name) and value.name in body.params
-    if is_given or (isinstance(value, n.Call) and value.name == "to_json"):
-        return context.types.of(value).kind == "String"
-    return (literal_string(value) or "").startswith(("{", "["))

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
@@ -18,11 +18,6 @@ from ..context import CheckContext, advice
 def trap(code: str, message: str, node: n.Node, fix: str, *edits: Edit) -> Diagnostic:
     """Return a warning. `edits` keep the meaning in 2028; without any, the author decides."""
     return replace(advice(code, message, node, fix), edits=edits)
-
-
-def quiet(found: Diagnostic) -> Diagnostic:
-    """Return a finding that only `soma fix` sees, as the code is correct in its own edition."""
-    return replace(found, severity=Severity.NOTE)
 
 
 def insert(offset: int, text: str) -> Edit:

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
 from ..context import CheckContext
-from ..legacy.changes import check_changes
 from .calls import check_calls, hidden_handler
 from .constant_conditions import check_constant_conditions
 from .findings import builtin_uses
@@ -46,8 +45,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_untrusted_urls(context)
-    yield from check_changes(context)
-    if context.warns and context.program.has.trap_errors:
+    if context.warns:
         yield from check_misread_values(context)
         for body in context.bodies:
             yield from check_variables(context, body)
@@ -57,7 +55,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
 def _futile_code(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the effects, values and conditions that cannot do what they say."""
     program = context.program
-    if not (context.warns and program.has.trap_errors) or context.types.facts.too_deep:
+    if not (context.warns) or context.types.facts.too_deep:
         return
     for body in context.bodies:
         if body.is_test or body.native or body.cell.kind == "test":
@@ -88,7 +86,7 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     """
     errors = {_line(d) for d in diagnostics if d.severity is Severity.ERROR}
     diagnostics = [d for d in diagnostics if d.code != "A516" or _line(d) not in errors]
-    if not context.program.has.trap_errors or not context.types.mismatches:
+    if not context.types.mismatches:
         return diagnostics
     consequences = {
         (mismatch.kind, mismatch.span)
@@ -103,9 +101,7 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
 
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
-    habits = (
-        () if context.program.has.trap_errors else ("A302", "A340", "A342", "A370", "A372", "A442")
-    )
+    habits = ()
     lines = {_line(d) for d in found if d.severity is Severity.ERROR or d.code in habits}
     traps = [*find_traps(context), *(check_synonyms(context) if context.warns else ())]
     for general in _futile_code(context):

@@ -84,7 +84,7 @@ def _reports_result(context: CheckContext, body: Body, errors: list[n.Node]) -> 
     if body.kind not in ("every", "after", "effect", "guard"):
         return body.kind == "handler"
     is_plain = any(_is_plain_error(context, error) for error in errors)
-    return context.program.has.passed_failures and not is_plain
+    return not is_plain
 
 
 def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -156,7 +156,6 @@ def _successful_errors(context: CheckContext, route: Body) -> Iterator[Diagnosti
     for node in _passed_errors(context, route, route.root):
         message = f"if `?` passes on an error from here, '{route.name}' commits and sends a success"
         if isinstance(node, n.Try):
-            if not context.program.has.passed_failures:
-                yield trap("A456", message, node, "remove `try` and `?`, so that the call fails")
+            pass
         elif _is_plain_error(context, node):
             yield trap("A456", message, node, "fail with `require … else STATUS` or `fail(…)`")

@@ -15,8 +15,6 @@ from .host_flow import HostFlow
 
 def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield each redirect without a fallback whose address may come from a request."""
-    if not context.program.has.client_responses:
-        return
     for body in context.bodies:
         if body.native:
             continue

@@ -23,8 +23,6 @@ from .statements import discarded
 
 def check_responses(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the responses that are discarded, and the error statuses that follow a write."""
-    if not context.program.has.passed_failures:
-        return
     resolution = context.resolution
     building = [body for body in context.bodies if any(map(_is_response, resolution.nodes(body)))]
     for body in context.effects.graph.reaching(building):
@@ -36,8 +34,6 @@ def check_responses(context: CheckContext) -> Iterator[Diagnostic]:
 def check_searched_messages(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the searches that keep an error handler's messages in the runtime's own words."""
     program = context.program
-    if not program.has.client_responses:
-        return
     for node in searched_messages(program):
         message = "because of this search, `message` names slots and constructs of the language"
         fix = "search in `detail`, which always does; `message` is then worded for clients"

@@ -26,8 +26,6 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = set(map(type, nodes))
     if n.Assign in kinds:
         yield from _assignments(context.resolution.scopes(body), nodes)
-    if n.If in kinds and not context.program.has.modern_syntax:
-        yield from _returns(body, nodes)
     if not body.native:
         for value in discarded(body, nodes):
             if _has_no_effect(context, body, value):
@@ -106,18 +104,6 @@ def tails(root: n.Node) -> Iterator[n.Node]:
                 pending += filter(None, (then, otherwise))
             case n.Match(_, arms, sugar=False):
                 pending += (arm.body for arm in arms)
-
-
-def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
-    """Report the `return`s that the parser made values, unless returning would do the same."""
-    results = [body.root, *(one.value for one in nodes if isinstance(one, n.Return))]
-    results += (one.body for one in nodes if isinstance(one, n.Lambda))
-    returned = {id(tail) for result in results for tail in tails(result)}
-    for node in nodes:
-        is_kept = isinstance(node, n.ExprStmt) and node.span.start < node.value.span.start
-        if is_kept and node.span.text.startswith("return") and id(node) not in returned:
-            message = "this `return` only gives the `if` its value: the handler continues"
-            yield trap("A421", message, node, "use an `if` statement to return, or remove `return`")
 
 
 def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:

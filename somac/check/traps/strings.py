@@ -4,26 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from collections.abc import Set as AbstractSet
 from itertools import pairwise
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import bound_names, children, walk
+from ...frontend.ast_walk import children, walk
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.parser import braces
 from ...frontend.parser.ast_builder import interpolate
 from ...frontend.parser.literals import string_value
-from ...frontend.source import Source, Span
+from ...frontend.source import Span
 from ...frontend.syntax.lexer import scan
 from ...frontend.syntax.regex_patterns import pattern_of
-from ...frontend.text_edits import Edit
 from ..context import CheckContext
-from .findings import insert, quiet, trap
+from .findings import trap
 
-_ESCAPE = re.compile(r"\\(.)", re.DOTALL)
-_REGEX_ESCAPES = frozenset("dDwWsSbBpP.()[]+*?|^$-")
 _REPEATABLE = re.compile(r"(?:[\])]|\\[dDwWsS])\Z")
-_FIRST_NAME = re.compile(r"(\w*)(\(?)")
 _LOST_COUNT = "repetition count is interpolated, so the pattern loses its braces"
 _LITERAL = "write `{{` and `}}` for literal braces in edition 2028"
 
@@ -38,35 +32,19 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
                 yield trap("A425", f"this {_LOST_COUNT}", node, fix)
     items = [one for module in program.modules for one in walk(module, _has_items)]
     yield from _counts_in_defaults(context, items)
-    constants = {one.name for one in items if type(one) is n.Const}
     for item in items:
         nodes = () if _has_items(item) else context.nodes(item)
         if not [one for one in nodes if type(one) in (n.Str, n.Require) and "{" in one.span.text]:
             continue
         is_native = isinstance(item, n.Handler) and "native" in item.annotations
-        holes = (one for one in nodes if isinstance(one, n.Hole) and one.expr and not is_native)
-        evaluated = {h.span for h in holes if type(item) is not n.Const or _uses_only(h, constants)}
         for span, place in _literals(nodes, is_native):
-            if not program.has.modern_syntax:
-                yield from _changed_braces(span, evaluated, nodes, place)
-            elif place and (found := _holes(span, legacy=False)):
+            if place and (found := _holes(span, False)):
                 message = f"a string in {place} is not interpolated"
                 yield trap("A425", message, found[0], f"use `+`, or {_LITERAL}")
-    if not program.has.modern_syntax:
-        for source in program.sources:
-            yield from _unknown_escapes(source)
 
 
 def _has_items(node: n.Node) -> bool:
     return isinstance(node, n.Module | n.Cell | n.Interior)
-
-
-def _uses_only(hole: n.Hole, constants: AbstractSet[str]) -> bool:
-    qualifiers = {
-        id(f.target) for f in walk(hole) if isinstance(f, n.Field) and f.name in constants
-    }
-    names = (one for one in walk(hole) if isinstance(one, n.Name) and id(one) not in qualifiers)
-    return all(name.name in constants for name in names)
 
 
 def _literals(nodes: Sequence[n.Node], is_native: bool) -> Iterator[tuple[Span, str]]:
@@ -92,47 +70,6 @@ def _holes(literal: Span, legacy: bool) -> list[n.Hole]:
     return [part for part in parts if isinstance(part, n.Hole)]
 
 
-def _changed_braces(
-    literal: Span, evaluated: AbstractSet[Span], nodes: Sequence[n.Node], place: str
-) -> Iterator[Diagnostic]:
-    value, offsets = string_value(literal.text, literal.start)
-    kept = [
-        piece
-        for piece in braces.legacy_pieces(value)
-        if isinstance(piece, tuple)
-        and Span(literal.source, offsets[piece[0]], offsets[piece[1] + 1]) in evaluated
-        and not braces.is_regex_syntax(value, piece[0])
-    ]
-    for start, end in kept:
-        text = value[start + 1 : end]
-        if "{{" in text or any(one not in 'nt\\"' for one in _ESCAPE.findall(text)):
-            message = "edition 2028 reads the string inside this interpolation differently"
-            yield quiet(
-                trap("A424", message, n.Node(span=literal), "assign it to a variable first")
-            )
-    holes = _holes(literal, legacy=True) if any(" " in value[a:b] for a, b in kept) else []
-    for hole in holes:
-        if hole.span in evaluated and hole.expects_end:
-            message = f"only the first expression of '{{{hole.text}}}' is evaluated"
-            yield trap("A424", message, hole, interpolation_fix(hole))
-    if "{{" not in value and kept == [one for one in braces.pieces(value) if type(one) is tuple]:
-        return
-    variables = {name for node in nodes for name in bound_names(node)}
-    for hole in _holes(literal, legacy=True):
-        name, is_called = _FIRST_NAME.findall(hole.text.strip())[0]
-        is_code = name in variables or bool(hole.expr and (is_called or place == "a pattern"))
-        if is_code and hole.span not in evaluated and hole.span.text.endswith("}"):
-            message = f"'{{{hole.text}}}' is not interpolated"
-            if place:
-                message += f" in {place}"
-            yield trap("A424", message, hole, "use `+`" if place else interpolation_fix(hole))
-            return
-    edits = _doubled_braces(value, offsets, kept)
-    yield quiet(
-        trap("A424", "these braces are literal text", n.Node(span=literal), _LITERAL, *edits)
-    )
-
-
 def interpolation_fix(hole: n.Hole) -> str:
     """Return how to get the value of an interpolation that is not evaluated."""
     if found := re.fullmatch(r"\s*(.+):,?\.(\d+)f\s*", hole.text):
@@ -142,16 +79,6 @@ def interpolation_fix(hole: n.Hole) -> str:
     if hole.expr is None:
         return f"write one expression between the braces, or {_LITERAL}"
     return 'use edition 2028, or interpolate a variable; `require` needs a status: `else 409 "…"`'
-
-
-def _doubled_braces(value: str, offsets: Sequence[int], kept: list[tuple[int, int]]) -> list[Edit]:
-    inside = {at for start, end in kept for at in range(start, end + 1)}
-    edits, depth = [], 0
-    for brace in re.finditer("[{}]", value):
-        if brace.start() not in inside and (depth or brace[0] == "{"):
-            depth += 1 if brace[0] == "{" else -1
-            edits.append(insert(offsets[brace.start()], brace[0]))
-    return edits
 
 
 def _interpolates_count(node: n.Node) -> bool:
@@ -187,18 +114,3 @@ def _values_in(default: n.Expr, constants: Mapping[str, n.Const]) -> Iterator[n.
             pending.append(constants[name].value)
         pattern = pattern_of(node) if isinstance(node, n.Call) else None
         pending += (child for child in children(node) if child is not pattern)
-
-
-def _unknown_escapes(source: Source) -> Iterator[Diagnostic]:
-    if set(_ESCAPE.findall(source.text)) <= set('nt\\"'):
-        return
-    for kind, start, end in scan(source.text, nested_strings=False).tokens:
-        if kind != "string" or source.text.startswith('"""', start):
-            continue
-        for escape in _ESCAPE.finditer(source.text, start, end):
-            if escape[1] not in 'nt\\"':
-                node = n.Node(span=Span(source, *escape.span()))
-                message = "this backslash starts no escape, and stays in the string"
-                fix = r"write `\\` for a backslash; edition 2028 has `\r` and `\u00e9`"
-                found = trap("A426", message, node, fix, insert(escape.start(), "\\"))
-                yield quiet(found) if escape[1] in _REGEX_ESCAPES else found

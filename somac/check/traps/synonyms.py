@@ -46,8 +46,6 @@ class _NoEquivalent(Exception):
 
 def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
-    if not context.program.has.deprecations:
-        return
     for body in context.bodies:
         if body.native:
             continue

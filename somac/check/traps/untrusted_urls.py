@@ -38,8 +38,6 @@ class _Source(NamedTuple):
 
 def check_untrusted_urls(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield each request without the option `untrusted` whose host may come from a client."""
-    if not context.program.has.client_responses:
-        return
     flow = _UrlFlow(context)
     for request in context.effects.in_bodies(context.effects.graph.bodies):
         position = _URL_POSITIONS.get(request.name)

@@ -6,7 +6,6 @@ Before edition 2028, an unknown type name (`Money`) accepts any value unless it 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import NamedTuple
 
 from somart.core.values.scalars import PRIMITIVES
@@ -14,12 +13,10 @@ from somart.core.values.scalars import PRIMITIVES
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import misspelt
-from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.builtin_types import FORMATTED, formatted_types
 from ...frontend.expansion.decimals import TYPE, has_decimals, names_decimal
 from ...frontend.program import Program, sections
-from ...frontend.text_edits import Edit
 from ..context import CheckContext, advice, error
 from .literal_types import BUILT_IN, type_mismatches
 
@@ -120,8 +117,8 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
-    name, strict = node.name, program.has.sound_inference
-    message = f"unknown type '{name}'" + ("" if strict else " is not checked")
+    name = node.name
+    message = f"unknown type '{name}'" + ("")
     known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
     if name in FORMATTED:
@@ -132,12 +129,11 @@ def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
         return advice("A449", message, node, fix).about(name)
     if near is not None and len(name) >= _SHORTEST:
         message += f" (did you mean '{near}'?)"
-        code = "A449" if strict else "A345"
+        code = "A449"
         return advice(code, message, node, f"write `{near}`").about(name, near)
     fix = f"declare `cell type {name}`, or write `Any`"
     found = advice("A449", message, node, fix).about(name)
-    edit = Edit(node.span.start, node.span.start + len(name), "Any")
-    return found if node.args or strict else replace(found, edits=(edit,))
+    return found
 
 
 def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
@@ -171,11 +167,6 @@ def _fields(cell: n.Cell, record: n.RecordFields, program: Program) -> Iterator[
         if field.name in seen:
             message = f"record '{cell.name}' declares field '{field.name}' twice"
             yield error("E185", "other", message, field, f"rename or remove one '{field.name}'")
-        if field.name in HIDDEN_FIELDS and not program.has.own_fields:
-            gives = field.name if field.name in ("keys", "values") else "number"
-            message = f"`x.{field.name}` returns the {gives} of the whole record, not this field"
-            fix = f'rename it, or read it with `x.get("{field.name}")`'
-            yield advice("A351", message, field, fix)
         seen.add(field.name)
 
 

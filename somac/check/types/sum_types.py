@@ -21,7 +21,6 @@ def check_sum_types(context: CheckContext) -> Iterator[Diagnostic]:
     """Report duplicate variants, then non-exhaustive matches, then state machine errors."""
     types = variants_by_type(context)
     if types:
-        yield from _clashes(context, types)
         for cell in context.program.live:
             for handler in sections(cell, n.Handler):
                 for node in context.nodes(handler):
@@ -31,22 +30,6 @@ def check_sum_types(context: CheckContext) -> Iterator[Diagnostic]:
         for machine in sections(cell, n.Machine):
             if machine.type is not None:
                 yield from _machine(cell, machine, machine.type, context, types)
-
-
-def _clashes(context: CheckContext, types: dict[str, list[str]]) -> Iterator[Diagnostic]:
-    owners: dict[str, list[str]] = {}
-    for type_name, names in types.items():
-        for name in dict.fromkeys(names):
-            owners.setdefault(name, []).append(type_name)
-    for name, declared in owners.items():
-        if len(declared) > 1 and not context.program.has.scoped_variants:
-            yield error(
-                "E180",
-                "other",
-                f"variant '{name}' is declared in multiple sum types: {', '.join(declared)}",
-                context.program.variants[name].decl,
-                f"rename variant '{name}' in `cell type {declared[-1]}`",
-            )
 
 
 def _exhaustive(

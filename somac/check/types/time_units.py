@@ -61,7 +61,7 @@ _WRONG_OPTIONS = {
 
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about code like `now() + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
-    advises = context.warns and context.program.has.trap_errors
+    advises = bool(context.warns)
     written = (call.name for body in context.bodies for call in calls(context.nodes(body.root)))
     checks_all = advises or not {"now", "format_date"}.isdisjoint(written)
     units = Units(context.program)

@@ -18,7 +18,6 @@ from ..context import CheckContext
 from ..handlers.unused_expressions import foreign_idiom
 
 _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
-_LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _POSTFIX_BANG = re.compile(r"(?<=[\w)\]])! *\r?\n")
 _SIZED = ("String", "List", *MAPS)
@@ -148,13 +147,6 @@ def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator
 def _check_iteration(loop: n.For, context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on `for k in m { m.get(k) }` and `for letter in word { … }`."""
     whole, kinds = _source_text(loop.iterable), context.types
-    is_text = kinds.of(loop.iterable).kind == "String"
-    if is_text and loop.name in _LETTERS and not context.program.has.trap_errors:  # else A433
-        message = f"`for` iterates over the lines of a String: `{loop.name}` is not a character"
-        made = f"range(0, len({whole})) |> map(i => substring({whole}, i, i + 1))"
-        yield _suggest_replacement(
-            loop.iterable, message, "get one character with `substring(text, i, i + 1)`", made
-        )
     tested = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
     if kinds.of(loop.iterable).kind in MAPS and any(
         map(_source_text(loop.body).__contains__, tested)

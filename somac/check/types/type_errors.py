@@ -11,11 +11,10 @@ from ...frontend.source import Source, Span
 from ...frontend.syntax.pipes import as_written
 from ...frontend.syntax.printer import expr_text
 from ...frontend.text_edits import Edit
-from ...typecheck.context import quoted, truth_test
+from ...typecheck.context import truth_test
 from ...typecheck.findings import (
     ABSENT,
     ARGUMENT_AS_TEXT,
-    CONDITION,
     INFERRED,
     INVALID_LITERAL,
     UNUSABLE_ARGUMENT,
@@ -50,10 +49,8 @@ def with_type_errors(
         reported.add(line)
         if line not in advised:
             result.append(_type_error(mismatch))
-        elif context.program.has.type_errors:
+        else:
             result[advised[line]] = replace(found[advised[line]], code=mismatch.kind, kind="type")
-    if not context.program.has.trap_errors:
-        reported.update(advised)
     traps = [trap for trap in context.types.traps if trap.message] + lost
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
@@ -85,19 +82,6 @@ def fixable_traps(context: CheckContext) -> Iterator[Diagnostic]:
     codes = (POSITIONAL_INDEX, ARGUMENT_AS_TEXT, INVALID_LITERAL, UNUSABLE_ARGUMENT)
     yield from (_diagnostic(trap) for trap in context.types.traps if trap.code in codes)
     yield from map(_type_error, context.types.mismatches)
-
-
-def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield where edition 2028 treats some dynamic values differently, for `soma fix`."""
-    for code, node, _, message, *_more in context.types.traps:
-        if code == CONDITION and not message:
-            text = quoted(node)
-            fix = f"write `{text} == true` or `{text} != ()`, or declare its type"
-            yield advice(code, f"edition 2028 fails here unless `{text}` is a Bool", node, fix)
-        elif isinstance(node, n.Field) and not message and node.name in ("keys", "values"):
-            message = f"in edition 2028, an entry '{node.name}' wins over this property"
-            found = advice(code, message, node, f"write `.{node.name}()`")
-            yield replace(found, edits=(Edit(node.span.end, node.span.end, "()"),))
 
 
 def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:

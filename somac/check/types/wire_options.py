@@ -54,9 +54,6 @@ def _annotations(program: Program, cell: n.Cell) -> Iterator[Diagnostic]:
         if word not in known:
             fix = annotation_fix(word, target)
             yield _invalid(f"unknown option '{word}' of type '{cell.name}'", note, fix)
-        elif not program.has.exact_formats:
-            fix = 'set `edition = "2028"` in soma.toml'
-            yield _invalid(f"`{word}` needs edition 2028", note, fix)
         elif len(note.names) != ("(" in known[word]) or not all(note.names) or word in seen:
             yield _invalid(f"invalid use of `{word}`", note, f"write it once, like `{known[word]}`")
         elif word == OTHER and note.names[0] not in variants:

@@ -6,8 +6,6 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from somart.core.base.editions import behaviours_of
-
 from .process_setup import CliUsageError
 from .terminal import print_error, report_diagnostics
 
@@ -47,11 +45,8 @@ def importing_entry(files: Sequence[str]) -> str | None:
     project = next((folder for folder in folders if (folder / MANIFEST).is_file()), None)
     if project is None:
         return None
-    from ...frontend.editions import edition_of
     from ...manifest import load_manifest
 
-    if not behaviours_of(edition_of(str(project / MANIFEST))).verify_summary:
-        return None  # The files of an older project may be programs of their own.
     entry = project / load_manifest(project / MANIFEST)[0].package.entry
     paths = [Path(file).resolve() for file in files]
     if not entry.is_file() or paths == [entry.resolve()]:

@@ -117,11 +117,8 @@ def report_verification(program: Program, verified: Summary) -> bool:
     for name in _unproved(verified):
         subject = name if '"' in name else f'"{name}"'  # Quotes do not nest.
         message = f"{subject} requires a proof and has none; run `soma verify` for the reason"
-        if program.has.required_proofs:
-            print_error(message)
-        else:
-            print_stderr(f"warning: {message} (an error in edition 2028)")
-    return bool(_unproved(verified)) and program.has.required_proofs
+        print_error(message)
+    return bool(_unproved(verified))
 
 
 def _failures(verified: Summary) -> Iterator[str]:

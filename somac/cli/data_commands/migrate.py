@@ -249,7 +249,6 @@ def _dry_run(check: DataCheck) -> Report:
 
 def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
-    from ...check import check
     from ...frontend.diagnostics import Severity
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
@@ -265,7 +264,7 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     if (known := cached_verdicts(str(unit.path), program, manifest, _ASSUMPTIONS)) is not None:
         return known
     # A program that is checked before it runs has passed already.
-    diagnostics = () if program.has.checked_before_run else check(program, manifest, warns=False)
+    diagnostics = ()
     if any(diagnostic.severity is Severity.ERROR for diagnostic in diagnostics):
         return {}
     if not has_properties(program, manifest):

@@ -69,8 +69,6 @@ def write_migrations(
     if (version := read_version(new, is_checked=True)) is None:
         return 1
     try:
-        if not version.program.has.file_scopes:
-            raise SomaError("it needs edition 2028: run `soma fix`, or print one with --draft")
         baseline = _baseline(old, version, key_file, replaces)
         return 1 if baseline is None else _write(baseline, version, forced, replaces, backfill)
     except (SomaError, OSError) as error:

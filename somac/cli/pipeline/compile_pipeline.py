@@ -148,10 +148,9 @@ def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
     errors += (*former_name_errors(program), *enforcement_errors(program), *policy_errors(program))
     errors += (*migration_errors(program, unit.manifest), *setting_errors(program))
-    if program.has.resolved_names:
-        from ...check.passes import trap_errors
+    from ...check.passes import trap_errors
 
-        errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
+    errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
     return errors
 
 

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from somart.core.errors import no_handler, wrong_arity
 from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
 from somart.core.executor.interior_runner import first_child_handler
-from somart.core.model.stored_types import parse_type
 from somart.core.validation.declared_types import BytesType, DecimalType, FormattedType, Type
 from somart.core.validation.handler_signature import ContractRegistry, ValidationError
 from somart.core.validation.request_type import COMMAND_LINE, request_value, with_request
@@ -28,7 +27,6 @@ from ...resolve.annotations.routes import serving_candidates
 
 if TYPE_CHECKING:
     from somart.core.errors import SomaError
-    from somart.core.model.program_spec import HandlerInfo
     from somart.core.txn.program import ProgramSpec
     from somart.core.values import Value
 
@@ -187,11 +185,10 @@ def _checked(
             return CallRejection(
                 f"{wanted}, but the argument is not valid JSON: {word}", (str(error),)
             )
-    if needs_codecs(spec, info) or not _has_untyped_arguments(program, entry, handler):
-        try:
-            args = contract.values(args)
-        except ValidationError as invalid:
-            return CallRejection(f"{handler.name}(): {invalid}")
+    try:
+        args = contract.values(args)
+    except ValidationError as invalid:
+        return CallRejection(f"{handler.name}(): {invalid}")
     if info.requests:
         args = with_request(info, args, request_value(COMMAND_LINE))
     return replace(entry, args=tuple(args))
@@ -205,27 +202,6 @@ def _argument(word: str, declared: str, kind: Type) -> Value:
     if isinstance(kind, DecimalType | FormattedType | BytesType):
         return word
     return parse_argument(word, "Int" if kind.strict and declared == "BigInt" else declared)
-
-
-def needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
-    """Return whether the spelling of a word cannot give an argument of its declared type."""
-    types = spec.types
-    parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))
-    return (
-        types.has.enforced_types
-        or types.decimals
-        or any(one.constraints or types.is_enum(one.name) for one in parts)
-    )
-
-
-def _has_untyped_arguments(program: Program, entry: EntryCall, handler: n.Handler) -> bool:
-    """Return whether the handler's parameter types go unenforced on the command line.
-
-    Existing scripts rely on that. Types are always enforced for a handler that may store or send
-    data, or that has optional or record parameters.
-    """
-    declares = (p.may_be_missing or p.type.name in program.records for p in handler.params)
-    return not any(declares) and not _may_change(program, entry)
 
 
 def _wrong_call(program: Program, error: SomaError, word: str) -> CallRejection:

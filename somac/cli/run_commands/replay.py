@@ -191,12 +191,9 @@ def _arguments(app: App, call: RecordedCall) -> list[Value]:
     """Restore the variants and Decimals in JSON arguments, if the handler still accepts them."""
     from somart.core.validation.handler_signature import HandlerContract, ValidationError
 
-    from .handler_selection import needs_codecs
-
     with suppress(StopIteration, KeyError, ValidationError):
         info = app.spec.cell_at(call.cell).soma_handlers[call.handler]
-        if needs_codecs(app.spec, info):
-            return HandlerContract(info, app.codecs).values(call.args)
+        return HandlerContract(info, app.codecs).values(call.args)
     return call.args
 
 

@@ -7,7 +7,6 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 
-from somart.core.base.editions import behaviours_of
 from somart.core.base.source_digests import digest_of
 
 from ...frontend.base.gc_pause import gc_paused
@@ -19,12 +18,6 @@ from ...resolve.code.python_modules import python_calls
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import progress, use_colour
 from ..pipeline.result_cache import CheckOutput, cached_outcome, store_outcome
-
-_ESTIMATES = ("N194", "E195", "N197")
-_ESTIMATE_NOTE = (
-    'note: a budget or cost that is called "proven" is an estimate from declared or default sizes,'
-    " which nothing enforces\n"
-)
 
 
 def check_program(path: str, as_json: bool = False, strict: bool = False) -> int:
@@ -67,9 +60,8 @@ def check_outcome(
 ) -> tuple[CheckOutput, Digests | None]:
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
     from ...check import check
-    from ...check.report import fails, full_report, json_report, text_report
+    from ...check.report import fails, full_report, json_report
     from ...check.storage.query_costs import with_bounds_enforced
-    from ...frontend.editions import edition_of
     from ...manifest import load_manifest
     from ..pipeline.module_cache import load_incrementally
 
@@ -77,9 +69,7 @@ def check_outcome(
     manifest, about_manifest = load_manifest(path)
     if loaded.program is None:
         errors = [*(d for d in about_manifest if d.severity is Severity.ERROR), *loaded.diagnostics]
-        # Scripts that predate editions expect no JSON for a program that cannot be loaded.
-        is_full = strict or behaviours_of(edition_of(path)).full_reports
-        if as_json and (is_full or fails(about_manifest, strict=False)):
+        if as_json:
             report = json_report([*about_manifest, *loaded.diagnostics], path)
             return (
                 CheckOutput([[report, "" if _streams_are_merged() else _rendered(errors)]], 1),
@@ -93,26 +83,16 @@ def check_outcome(
         for d in findings
         if d.severity is Severity.ERROR or not (is_advice(d) or d in about_manifest)
     ]
-    reports_all, merged = loaded.program.has.full_reports or strict, _streams_are_merged()
-    if as_json and reports_all:
+    merged = _streams_are_merged()
+    if as_json:
         parts = [[json_report(findings, path, strict), ""]]
     elif as_json:
         parts = [
             ["", _rendered([d for d in findings if d not in short])],
             [json_report(short, path), ""],
         ]
-    elif reports_all or merged:
+    else:
         parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
-    else:  # scripts that predate editions read the short report from stdout (design/tooling.md)
-        details = [
-            d for d in findings if d not in short or (d.span and d.severity is not Severity.NOTE)
-        ]
-        details.sort(key=lambda d: d.severity is Severity.ERROR)
-        parts = [["", _rendered(details) + _explain_hint(details)], [text_report(short), ""]]
-    # Without an edition, scripts read the specified wording, so the correction goes beside it.
-    has_old_wording = not loaded.program.has.full_reports and not (as_json and merged)
-    if has_old_wording and any(d.code in _ESTIMATES for d in findings):
-        parts.insert(0, ["", _ESTIMATE_NOTE])
     failed = fails(findings, strict)
     if failed and not (as_json or fails(findings, strict=False)):
         parts.append(["✗ With --strict, warnings fail the check.\n", ""])

@@ -76,7 +76,7 @@ def json_report(fixes: tuple[Fix, ...], path: str) -> str:
 
     program = load(path).program
     left = check(program, load_manifest(path)[0]) if program is not None else ()
-    reports_all = program is not None and program.has.full_reports
+    reports_all = program is not None
     remaining = json.loads(check_report([d for d in left if reports_all or not is_advice(d)]))
     report = {
         "applied": len(fixes),

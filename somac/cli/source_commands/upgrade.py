@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
+from somart.core.base.editions import LATEST
 
 from ...autofix import Fix
 from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
-from ...autofix.edition_upgrade import upgrade_fixes, with_edition
 from ...autofix.migration_digests import digest_fixes
 from ...autofix.private_names import private_name_fixes
 from ...autofix.typed_helpers import typed_helper_fixes
-from ...check import check
 from ...check.context import CheckContext
 from ...check.contracts.policies import check_policies
 from ...check.effects.workflow_secrets import check_workflow_secrets
-from ...check.legacy.changes import silent_changes
 from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
 from ...check.storage.query_costs import check_queries
@@ -33,20 +29,14 @@ from ...check.types.time_units import check_time_units
 from ...check.types.type_errors import fixable_traps
 from ...frontend.base import limits
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
+from ...frontend.editions import edition_of
 from ...frontend.program import Program
 from ...load import read_source
 from ...manifest import load_manifest
 from ...resolve.annotations.routes import served_cell
-from ..base.atomic_write import write_in_place
-from ..base.terminal import print_stderr, report_diagnostics
 from .folder_programs import FolderPrograms, Texts
 
 _FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
-_UNLOCATED = (
-    'note: edition 2028 rejects JSON input such as "5" for an Int, checks dynamic values against'
-    " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"
-)
 
 
 def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, ...]:
@@ -55,25 +45,13 @@ def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, 
     The manifest applies to every program in its folder, so all of them are upgraded or none is.
     """
     path = folder.main
-    manifest = path.parent / MANIFEST
-    if not manifest.is_file() or any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
+    if any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
         return ()
     fixes: list[Fix] = []
-    reached = original = edition_of(path) or ""
-    for edition in (later for later in EDITIONS if later > original):
-        if (applied := _upgrade_to(edition, folder, accept_changes)) is None:
-            break
-        write_in_place(manifest, with_edition(read_source(manifest), edition))
-        fixes, reached = fixes + applied, edition
-    if reached != original:
-        fixes.append(Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
-    if original != reached == LATEST:
-        print_stderr(_UNLOCATED)
-    if reached == LATEST:
-        fixes += _fix_private_names(folder) + _fix_generic_helpers(folder)
-        for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
-            fixes += _pin_names(folder, code)
-        fixes += _fix_warnings(folder)
+    fixes += _fix_private_names(folder) + _fix_generic_helpers(folder)
+    for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
+        fixes += _pin_names(folder, code)
+    fixes += _fix_warnings(folder)
     return tuple(fixes)
 
 
@@ -93,43 +71,6 @@ def keep_digests(folder: FolderPrograms, programs: dict[Path, Program]) -> list[
         folder.write(_applied({}, fixes))
         applied += chain(*fixes.values())
     return applied
-
-
-def _upgrade_to(edition: str, folder: FolderPrograms, accept_changes: bool) -> list[Fix] | None:
-    """Rewrite what an edition would change. Return None after reporting the obstacles."""
-    located: list[tuple[str, Fix]] = []
-    before: list[Diagnostic] = []
-    for main in folder.mains:
-        if (context := folder.context(main)) is not None:
-            program = context.program
-            before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
-            if edition == EDITIONS[0]:
-                located += upgrade_fixes(program)
-            else:
-                before += silent_changes(context)
-    affected = [d for d in before if edition in (CHANGED.get(d.code), rejected_since(d.code))]
-    changes = [d for d in affected if d.code in CHANGED and not d.edits]
-    undecided = {one.span for one in changes}
-    located += (fix_of(one) for one in affected if one.edits and one.span not in undecided)
-    found = _by_file(located)
-    try:
-        texts = _applied({}, found)
-    except ValueError:
-        print_stderr("the edition was not set: two rewrites overlap; resolve the warnings first")
-        return None
-    # Before 2028, a program runs despite most errors, so those that it already has do not matter.
-    known = {replace(d, span=None) for d in before if not behaviours_of(edition).checked_before_run}
-    errors = [d for d in folder.errors(texts, edition) if replace(d, span=None) not in known]
-    report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
-    if errors or (changes and not accept_changes):
-        print_stderr(
-            f"the edition was not set: edition {edition} rejects or changes the lines above"
-        )
-        if not errors:
-            print_stderr("if the new meanings are right, run `soma fix --accept-changes`")
-        return None
-    folder.write(texts)
-    return [fix for fixes in found.values() for fix in fixes]
 
 
 def _fixable(context: CheckContext) -> list[Diagnostic]:

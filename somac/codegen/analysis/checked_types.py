@@ -89,7 +89,7 @@ class CheckedTypes:
         jobs = job_calls(program)
         deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
         callers = self._routines.graph.callers(routine.source)
-        is_well_typed = program.has.type_errors and not self.types.mismatches
+        is_well_typed = not self.types.mismatches
         return (
             is_well_typed
             and all(edge.caller.is_test for edge in callers)

@@ -10,17 +10,14 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.program import Program
 from ...manifest import Manifest
-from ..legacy.hidden_keys import fully_listed_slots, unreserved_slots
 
 
 def slots_without_reserved_keys(program: Program, manifest: Manifest) -> frozenset[str]:
     """Return the names of the slots in which no row may be hidden."""
-    if not program.has.ordinary_keys:
-        return fully_listed_slots(program, manifest)
     nodes = (node for cell in program.cells if cell.kind != "test" for node in walk(cell))
     return frozenset(node.name for node in nodes if isinstance(node, n.Slot))
 
 
 def slots_with_any_key(program: Program, fully_listed: frozenset[str]) -> frozenset[str]:
     """Return the names of the slots in which a key that begins with `__` is an ordinary key."""
-    return fully_listed if program.has.ordinary_keys else unreserved_slots(program, fully_listed)
+    return fully_listed

@@ -239,9 +239,6 @@ class TypeInference:
             return ANY
         if node.op == "=":
             value = node.value
-            if self.routines.program.truncates(node) and isinstance(value, n.Binary):
-                left, right = self.expr(routine, value.left), self.expr(routine, value.right)
-                return self._truncated(left, right)
             form = self.routines.resolution.update(routine.source, node)
             if form is not None and form[0] == "append" and isinstance(value, n.Call):
                 kinds = [self.expr(routine, argument) for argument in value.args]
@@ -369,12 +366,7 @@ class TypeInference:
     def call_result(self, callee: Routine) -> str:
         """Return the type of a call, unless that says more than the method's annotation."""
         declared = self.types.declarations.result(callee.source)
-        if (
-            not self.routines.shows_types
-            or declared.dynamic
-            or callee.native
-            or callee.result == NONE
-        ):
+        if (declared.dynamic) or (callee.native) or (callee.result == NONE):
             return callee.result
         if declared.absence or declared.kind != (INT if callee.result in INTS else callee.result):
             return ANY

@@ -424,7 +424,7 @@ class CellLowering:
                     shared=is_shared(self._routines.program, self.cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
-                    any_id=self._routines.program.has.ordinary_keys,
+                    any_id=True,
                     awaited=jobs_by_state(self._routines.program, self.cell, machine),
                 )
 
@@ -598,8 +598,7 @@ class CellLowering:
             for expr in memory.invariants:
                 routine = self._routines.of(expr)
                 method = self._method(f"_invariant_{next(numbers)}", params, routine, expr.span)
-                if self._routines.program.has.failing_invariants:
-                    method = self._false_on_error(method, expr.span)
+                method = self._false_on_error(method, expr.span)
                 yield Invariant(expr.span, slots, expr_text(expr), method)
 
     def _false_on_error(self, method: Method, span: Span) -> Method:

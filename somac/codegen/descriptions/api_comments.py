@@ -27,7 +27,7 @@ def api_comments(program: Program) -> dict[str, str]:
         if text and isinstance(node, n.Handler):
             comments[f"{name} summary"] = " ".join(_SENTENCE_END.split(text)[0].split())
         # Older programs were written when no client could read their `//` comments.
-        if not text and program.has.published_comments:
+        if not text:
             text = comment_above(source, start)
         if text:
             comments[name] = text.replace("  \n", "\n")

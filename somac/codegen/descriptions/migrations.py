@@ -70,7 +70,7 @@ def migrations_of(
 ) -> list[Migration] | None:
     """Return a cell's migrations, or None if no version of it can have any."""
     declared = sections(cell, n.Migration)
-    if not routines.program.has.migrations or cell.kind not in LIVE_KINDS:
+    if cell.kind not in LIVE_KINDS:
         return None
     if consistency_of(cell) not in (None, "strong"):
         return None

@@ -61,9 +61,9 @@ class ResponseAnalysis:
         """
         proven = _NAMED.get(routine.result, "")
         declared = _declared(routine)
-        if declared is not None and self._routines.program.has.enforced_types:
+        if declared is not None:
             return declared
-        if declared is None and self._routines.shows_types:
+        if declared is None:
             inferred = inferred_type(self._routines.program, routine.source)
             if inferred is not None:
                 return inferred
@@ -79,7 +79,7 @@ class ResponseAnalysis:
     def shape(self, routine: Routine) -> object:
         """Return the `inferred_shape` of an undeclared result that a client may receive."""
         routines = self._routines
-        if self._is_hidden(routine) or _declared(routine) is not None or not routines.shows_types:
+        if (self._is_hidden(routine)) or (_declared(routine) is not None):
             return None
         return inferred_shape(routines.program, routine.source)
 
@@ -148,7 +148,7 @@ class ResponseAnalysis:
 
     def _is_redirect_with_status(self, call: n.Call) -> bool:
         program = self._routines.program
-        if call.name != "redirect" or len(call.args) < 2 or not program.has.client_responses:
+        if (call.name != "redirect") or (len(call.args) < 2):
             return False
         return infer(program).of(call.args[-1]).kind == "Int"
 

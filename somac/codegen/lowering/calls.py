@@ -73,9 +73,8 @@ def _local_call(
 
 def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
     """Return the `meant=` argument with a suggestion for an undefined function, or ""."""
-    program = lowering.routines.program
     # `check` has reported any misspelled handler, and this code must not depend on them all.
-    handlers = () if program.has.checked_before_run else program.handlers
+    handlers = ()
     near = None if piped else suggest(name, handlers)
     return f", meant={string(near)}" if near is not None else ""
 
@@ -109,9 +108,6 @@ def copy_call(lowering: Lowering, copy: Instance, args: Sequence[n.Expr]) -> PyE
 
 
 def _handler_arguments(lowering: Lowering, callee: Routine, values: Sequence[PyExpr]) -> str:
-    is_optional = (v.kind == k.ANY and not v.static and v.looks_up for v in values)
-    if not (lowering.routines.shows_types or any(is_optional)):
-        return argument_list(values)
     pairs = zip(values, lowering.parameter_types(callee), strict=False)
     return ", ".join(as_argument(value, annotation, lowering.use) for value, annotation in pairs)
 

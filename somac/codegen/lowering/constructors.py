@@ -59,11 +59,7 @@ def record(lowering: Lowering, node: n.Record) -> PyExpr:
     names = [name for name, _ in node.fields]
     items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
     if info is None or info.decl.shape != "struct":
-        mark = (
-            []
-            if lowering.types.declarations.has.plain_records
-            else [f'"_type": {string(node.name)}']
-        )
+        mark = []
         return PyExpr("{" + ", ".join([*mark, *items]) + "}", k.ANY)
     for name, _ in info.decl.fields:
         if name not in names:

@@ -45,11 +45,6 @@ def _constraint(lowering: Lowering, node: n.Constraint) -> PyExpr:
     """Lower a `require` constraint. A variable must be truthy; other operands `== true`."""
     if isinstance(node, n.Not):
         return lowering.negated(_constraint(lowering, node.operand))
-    var = lowering.routine.scopes.var(node) if isinstance(node, n.Name) else None
-    if var is not None and not lowering.types.declarations.has.bool_conditions:
-        if lowering.kinds.variable(var) == k.BOOL:
-            return PyExpr(lowering.py(var), k.BOOL)
-        return lowering.negated(PyExpr(f"{lowering.use('ops')}.not_({lowering.py(var)})", k.BOOL))
     ex = lowering.expr(node)
     if ex.kind == k.BOOL:
         return ex

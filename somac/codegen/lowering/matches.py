@@ -12,7 +12,6 @@ from collections.abc import Sequence
 
 from ...frontend import nodes as n
 from ..analysis import type_inference as k
-from ..python.literals import string
 from ..python.py_expr import (
     ATOM,
     DROP,
@@ -72,16 +71,9 @@ def _subject(lowering: Lowering, node: n.Match) -> PyExpr:
 
 def _failing_arm(lowering: Lowering, node: n.Match, subject: PyExpr) -> n.Arm:
     """Return the last arm of an exhaustive `match`, for a value of another type or version."""
-    failure, program = n.Unit(span=node.span), lowering.routines.program
+    failure = n.Unit(span=node.span)
     lowering.synthetic.append(failure)
     ex = lowering.fail(f"ops.no_arm({subject.text})")
-    if not program.has.total_matches:
-        names = (
-            p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern)
-        )
-        owner = next((program.variants[x].type_name for x in names if x in program.variants), "")
-        only = "" if program.has.checked_sums else f", {string(owner)}"
-        ex = PyExpr(f"ops.unmatched({subject.text}{only})", k.UNIT)
     lowering.substitutes[id(failure)] = ex
     return n.Arm((n.Wildcard(),), None, failure, span=node.span)
 

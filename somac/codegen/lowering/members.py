@@ -17,7 +17,6 @@ from ...resolve.stored.runtime_types import runtime_type
 from ..analysis import type_inference as k
 from ..analysis.collection_types import fields_of
 from ..analysis.counter_increments import Increment
-from ..analysis.type_inference import INTS
 from ..python.literals import string
 from ..python.py_expr import (
     ATOM,
@@ -137,12 +136,7 @@ def _stored(lowering: Lowering, slot: n.Slot, value: PyExpr) -> str:
     """Return a value for a slot. With an edition or constraints, it passes the slot's codec."""
     declarations = lowering.types.declarations
     wanted = declarations.type(slot.type).element
-    proved = k.INT if value.kind in INTS else value.kind
-    is_proved = (
-        wanted.kind == proved and wanted.element.dynamic and not declarations.has.enforced_types
-    )
-    is_free = not declarations.has.checked_writes or is_proved
-    if wanted.ref is None or (is_free and not _has_constraints(lowering, slot)):
+    if wanted.ref is None:
         return value.text
     declared = string(runtime_type(wanted.ref))
     return f"self.app.codecs.checked({value.text}, {string(slot.name)}, {declared})"

@@ -147,16 +147,10 @@ def compare(lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Bi
         left = _even_test(lowering, node, left)
         return compared(lowering, op, left, right)
     helper = _NAMES[op]
-    tuples = (isinstance(s, n.ListLit) and s.is_tuple for s in (node.left, node.right))
-    orders_lists = (
-        lowering.routines.has_tuple_keys
-        or lowering.types.declarations.has.typed_order
-        or any(tuples)
-    )
     has_scalar = kinds & SCALARS or (
         lowering.trusted and lowering.types.of(node.left).kind == "Decimal"
     )
-    if op not in ("==", "!=") and orders_lists and not has_scalar:
+    if (op not in ("==", "!=")) and (not has_scalar):
         helper = f"tuple_{helper}"
     if lowering.routine.bare and op in ("==", "!="):
         helper = f"loose_{helper}"

@@ -22,8 +22,6 @@ def with_own_values(
     program: Program, body: Body, function: str, name: str, args: Sequence[n.Expr]
 ) -> str:
     """Return the Python `function` of the builtin `name`, wrapped if its arguments need that."""
-    if not program.has.trap_errors:
-        return function
     for position in option_positions(name, len(args)):
         if isinstance(args[position], n.Str):
             continue  # the type checker has tested it

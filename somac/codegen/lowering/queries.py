@@ -338,8 +338,6 @@ class QueryLowering:
         return self._lowering.awaited(text, waits, kind)
 
     def _sorted_items(self, args: Sequence[n.Expr], kind: str) -> PyExpr | None:
-        if not self._code.program.has.typed_sort:
-            return None
         rows, direction, *_ = *(one.text for one in self._lowering.operands(args)), "None"
         order = self.order_of(enums_in(self._types.declarations, self._types.of(args[0]).element))
         return PyExpr(f"std.sort_by_keys({rows}, {order}, (lambda x: x, {direction}))", kind)

@@ -89,7 +89,7 @@ def _declare_type(lowering: Lowering, var: Var) -> None:
 def python_type(lowering: Lowering, var: Var) -> str:
     kind = lowering.kinds.variable(var)
     text = k.PYTHON_TYPES.get(kind, "Value")
-    if kind == k.MAP and lowering.routines.shows_types:
+    if kind == k.MAP:
         text = "Value"  # to mypy, a `TypedDict` is no `dict`
     if "Value" in text:
         lowering.use("Value")
@@ -101,17 +101,10 @@ def _annotation(lowering: Lowering, var: Var, ex: PyExpr) -> str:
     if var in lowering.annotated or var.origin in ("param", "lambda", "copy", "for"):
         return ""
     lowering.annotated.add(var)
-    kind = lowering.kinds.variable(var)
-    if lowering.routines.shows_types and var.writes <= 1 and ex.static and "None" not in ex.static:
+    if (var.writes <= 1) and (ex.static) and ("None" not in ex.static):
         lowering.statics[var] = ex.static
         return ""
-    if kind in (k.LIST, k.MAP) or lowering.routines.shows_types:
-        lowering.statics[var] = python_type(lowering, var)
-        return f": {python_type(lowering, var)}"
-    if var.writes <= 1 or (ex.kind == kind and kind in k.PYTHON_TYPES):
-        return ""
-    if kind == k.INT and ex.kind in INTS:
-        return ""
+    lowering.statics[var] = python_type(lowering, var)
     return f": {python_type(lowering, var)}"
 
 
@@ -130,7 +123,7 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
     if var is not None and (suffix := _possible_suffix(lowering, node, var)) is not None:
         _append_if_strings(lowering, var, suffix)
         return False
-    if node.op == "=" and not lowering.routines.program.truncates(node):
+    if node.op == "=":
         return lowering.store(var, node.value)
     op = node.op[0]
     value = node.value

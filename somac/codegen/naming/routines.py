@@ -115,11 +115,6 @@ class Routines:
         numbers: defaultdict[tuple[int, bool], Iterator[int]] = defaultdict(count)
         return {id(x.body): next(numbers[id(x.cell), x.handler is None]) for x in self}
 
-    @property
-    def shows_types(self) -> bool:
-        """Whether signatures have all their declared types. In dynamic programs they say little."""
-        return self.program.has.type_errors or bool(self.program.records)
-
     @cached_property
     def origins(self) -> dict[Instance, Routine]:
         """The copies of helpers for queries, each with the routine that has those queries."""
@@ -164,7 +159,7 @@ class Routines:
     def passes_failures(self) -> bool:
         """Whether a failure that `try` catches may fail the call after all, through `?`."""
         kinds = {type(node) for one in self if not one.source.is_test for node in one.nodes}
-        return self.program.has.passed_failures and kinds >= {n.Try, n.Propagate}
+        return kinds >= {n.Try, n.Propagate}
 
     def shares(self, cell: n.Cell, slot: n.Slot) -> bool:
         """Return whether a slot's rows may be on other nodes or in a database."""

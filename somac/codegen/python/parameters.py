@@ -2,24 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from decimal import Decimal
 
 from somart.core.values import Variant
 
-from ...frontend import nodes as n
-from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import HandlerCall
 from ...resolve.code.scopes import Var
 from ...resolve.stored.constant_values import param_default
-from ..analysis.collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
 from ..analysis.type_inference import TypeInference
 from ..naming.routines import Routine
 from .literals import dict_of, literal, tuple_of
 from .python_types import PythonTypes
-
-_BRANCHING = (n.If, n.Match, n.Try)
-"""Expressions for which mypy infers a specific type even when Soma's type inference does not."""
 
 
 class ParameterWriter:
@@ -33,9 +26,7 @@ class ParameterWriter:
         self.types = PythonTypes(kinds.routines)
         self._declarations = kinds.types.declarations
         self._assigned = kinds.variables
-        self._free = (
-            set() if kinds.routines.program.has.type_errors else set(_mistyped_parameters(kinds))
-        )
+        self._free = set()
 
     def annotations(self, routine: Routine) -> dict[Var, str]:
         """Return the annotation of each parameter of a handler."""
@@ -74,26 +65,3 @@ def _value_text(value: object, use: Callable[[str], str]) -> str:
     if isinstance(value, dict):
         return dict_of({key: _value_text(item, use) for key, item in value.items()})
     return literal(value)
-
-
-def _mistyped_parameters(kinds: TypeInference) -> Iterator[tuple[int, int]]:
-    """Yield `(body id, position)` for each parameter that a call passes another type to."""
-    for routine in kinds.routines:
-        for node in calls(routine.nodes):
-            target = kinds.routines.call(routine, node)
-            handler = target.body.handler if isinstance(target, HandlerCall) else None
-            if handler is not None:
-                for at, (arg, param) in enumerate(zip(node.args, handler.params, strict=False)):
-                    if not _matches_type(kinds, routine, arg, param.type):
-                        yield id(handler.body), at
-
-
-def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n.TypeRef) -> bool:
-    kind = kinds.expr(routine, arg)
-    if kind in (ANY, NONE):
-        mixed = isinstance(arg, n.Binary) and arg.op == "??"
-        return not mixed and not isinstance(arg, _BRANCHING)
-    declared = DECLARED.get(wanted.name, MAP)
-    if kind == UNIT:
-        return wanted.optional
-    return kind == declared or (kind in INTS and declared in (INT, FLOAT))

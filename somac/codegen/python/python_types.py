@@ -41,9 +41,9 @@ class PythonTypes:
         """Return the annotation for a type, which is `Value` if Python has none."""
         found = _SCALARS[kind.kind] if kind.kind in JSON_NATIVE else "Value"
         if kind.kind in ("List", "Map", "Shape"):
-            item = self.of(kind.element) if self._routines.shows_types else "Value"
+            item = self.of(kind.element)
             found = f"list[{item}]" if kind.kind == "List" else f"dict[str, {item}]"
-        elif self._routines.shows_types:
+        else:
             is_named = kind.kind in ("Record", "Variant")
             found = (
                 self._classes.get(kind.name, found) if is_named else _SCALARS.get(kind.kind, found)
@@ -54,7 +54,7 @@ class PythonTypes:
 
     def result(self, routine: Routine) -> str:
         """Return the annotation for the declared result of a routine's method."""
-        if routine.native or routine.in_steps or not self._routines.shows_types:
+        if (routine.native) or (routine.in_steps):
             return "Value"
         return self.of(self._types.declarations.result(routine.source))
 

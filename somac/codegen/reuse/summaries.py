@@ -76,7 +76,7 @@ class Summaries:
         """Yield what any code may depend on, besides the declarations."""
         context, routines, program = self._context, self._routines, self._program
         yield program.edition, context.fully_listed, context.any_key, self._streams_files
-        yield routines.shows_types, routines.passes_failures, self._types.reads_failures
+        yield True, routines.passes_failures, self._types.reads_failures
         yield context.effects.lambdas, context.kinds.checked.assumptions
         yield context.parameters.types.hidden, has_links(program)
         for cell in program.live:
@@ -84,8 +84,6 @@ class Summaries:
                 is_shared(program, cell),
                 [routines.shares(cell, x) for x in slots_of(cell).values()],
             )
-        if not program.has.checked_before_run:  # the error for an unknown name suggests another
-            yield list(program.handlers)
 
     def of_storage(self, cell: n.Cell) -> Summary:
         """Yield what the queries and writes of all cells have decided about a cell's slots."""

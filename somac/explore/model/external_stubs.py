@@ -21,7 +21,6 @@ from uuid import uuid4
 from somart import std
 from somart.core.context.external_effects import begin_effect, end_request
 from somart.core.context.job_context import ATTEMPT
-from somart.core.executor.app import current_app
 from somart.core.executor.python import handler_call
 from somart.core.executor.python.function_loader import call_function
 from somart.core.http.auth import passwords
@@ -191,7 +190,7 @@ class StubEnvironment(ClockOverride):
                 others = [{"status": status, "body": outcomes[0]} for status in statuses]
                 first, *rest = ({"status": 200, "body": body} for body in outcomes)
                 outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
-            elif current_app().spec.strict_job_status:
+            else:
                 outcomes += (
                     {"error": f"{url}: status code {status}"}
                     for status in statuses

@@ -76,5 +76,5 @@ class StateGraph:
     def _status(self, state: State, machine: Machine, entity: str) -> str | None:
         """Return the machine state of `entity`, or None if it has no row."""
         facts = (self._world.facts[number] for number in state)
-        key = escaped(entity) if machine.decl.any_id else entity
+        key = escaped(entity)
         return next((fact.entry.value for fact in facts if fact[:2] == (machine.table, key)), None)

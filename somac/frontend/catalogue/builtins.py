@@ -346,12 +346,10 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 
 def edition_form(name: str, count: int, has: Behaviours) -> Builtin | None:
     """Return the form of a builtin that an edition gives to a call with `count` arguments."""
-    if name == "round" and count > 1 and has.decimals:
+    if (name == "round") and (count > 1):
         return ROUND_PLACES
-    if name == "redirect" and count > 1 and not has.client_responses:
-        return REDIRECT_WITHOUT_FALLBACK
     form = FURTHER_FORMS.get(name)
-    return form if form and count == form.min_args and has.further_arguments else None
+    return form if (form and (count == form.min_args)) else None
 
 
 def items_of(name: str, count: int) -> Items:

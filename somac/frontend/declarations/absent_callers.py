@@ -206,7 +206,7 @@ class _Body:
                 return op != "??" or self._is_present(right)
             case n.Name(name) if name[0].isupper():
                 return True
-        is_typed = self._program.has.checked_writes and _is_required(self._type(node))
+        is_typed = _is_required(self._type(node))
         is_literal = isinstance(node, n.Literal | n.Str | n.ListLit | n.Record | n.Unary)
         return is_literal or is_typed or self.origin(node) is _Origin.PRESENT
 

@@ -52,8 +52,6 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
 def _invalid_option(note: n.Annotation, cell: n.Cell, program: Program) -> Diagnostic:
     if cell not in program.live:
         fix = "remove it, or put it on a top-level cell"
-    elif note.word in (MAIN.word, "exported_as") and not program.has.file_scopes:
-        fix = 'set `edition = "2028"` in soma.toml'
     else:
         fix = annotation_fix(note.word, Target.CELL)
     message = f"invalid option of '{cell.name}'"
@@ -68,7 +66,7 @@ def _is_valid(note: n.Annotation, cell: n.Cell, program: Program) -> bool:
     if note == LOCAL:
         return cell.kind in LIVE_KINDS
     if note == MAIN:
-        return program.has.file_scopes and cell in program.live
+        return cell in program.live
     takes_names = note.word in (RATE_LIMIT, HEADER) or _TAKES_NAMES.get(note.word)
     return takes_names == bool(note.names) and cell in program.live
 

@@ -154,7 +154,7 @@ def _checked_type(program: Program, key: ForeignKey) -> n.TypeRef:
         fix = f"write an `[enforced]` rule with `{parent.name}.has((row.a, row.b))`"
         raise InvalidReference(f"'{parent.name}' has tuple keys", fix)
     given, expected = (type_text(one).removesuffix("?") for one in (found, wanted))
-    loose = {"Any"} if program.has.typed_keys else {"Any", *_PLAIN_KEYS}
+    loose = {"Any"}
     if given != expected and not (given in loose and expected in _PLAIN_KEYS):
         problem = f"`{key.path}` is {given}, but the keys of '{parent.name}' are {expected}"
         raise InvalidReference(problem, "give both the same type")
@@ -175,7 +175,7 @@ def _check_target_field(
     program: Program, key: ForeignKey, parent: n.Slot, referring: n.TypeRef
 ) -> None:
     name, record = key.target_field, program.records.get(parent.type.args[1].name)
-    if not program.has.checked_writes or key.path == KEY:
+    if key.path == KEY:
         problem = "only a typed field, value or key component can refer to a field"
         raise InvalidReference(
             problem, "use edition 2028 and name a field, or write an `[enforced]` rule"

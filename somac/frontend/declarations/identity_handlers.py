@@ -25,7 +25,7 @@ def identity_kind(program: Program, handler: n.Handler) -> str:
     """Return which of `IDENTITY_KINDS` a handler is, or "". Older editions have none."""
     for note in handler.annotations:
         if (word := note.partition("(")[0]) in IDENTITY_KINDS:
-            return word if program.has.closed_by_default else ""
+            return word
     return ""
 
 

@@ -93,8 +93,6 @@ def policy_handler(program: Program, cell: n.Cell, policy: n.Policy, number: int
     start = _start(policy)
     untyped = n.TypeRef("Any")
     key, row = (untyped, untyped, *slots_of(cell)[policy.slot].type.args)[-2:]
-    if key.name != n.TUPLE and not program.has.typed_keys:
-        key = n.TypeRef("String")
     param = partial(condition_param, policy)
     params = [
         caller_param(program, policy),

@@ -84,8 +84,6 @@ def _errors(program: Program, declarations: list[tuple[n.Cell, n.Tenant]]) -> It
     (cell, tenant), *others = declarations
     assert tenant.rows is not None
     head = tenant.rows.ranges[0]
-    if not (program.has.checked_writes and program.has.file_scopes):
-        yield tenant_error(head, "it needs edition 2028", "run `soma upgrade`")
     for _, other in others:
         problem = f"the program already has the tenant '{tenant.slot}'"
         yield tenant_error(other, problem, "keep one, and write policies for the other")

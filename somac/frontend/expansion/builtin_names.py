@@ -25,7 +25,7 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
 def _contested_names(program: Program) -> set[str]:
     """Return the names of handlers that a rarely used builtin takes precedence over."""
     names = {name for name in program.handlers if name in BUILTINS and BUILTINS[name].rare}
-    if not (names and program.has.rare_builtin_names):
+    if not (names):
         return names
     constants = (const for module in program.modules for const in module.consts)
     return {name for const in constants for name, _ in _calls(const)} | {

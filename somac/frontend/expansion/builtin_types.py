@@ -14,13 +14,13 @@ FORMATTED = tuple(FORMATS)
 def formatted_types(program: Program) -> frozenset[str]:
     """Return those of `FORMATTED` that the program has, and does not declare itself."""
     declared = {*program.records, *program.sums}
-    return frozenset(FORMATTED).difference(declared) if program.has.formatted_types else frozenset()
+    return frozenset(FORMATTED).difference(declared)
 
 
 def has_int_keys(program: Program, declared: n.TypeRef) -> bool:
     """Return whether a type is a Map with Int keys. Before edition 2028, all keys are Strings."""
     is_keyed = declared.name == "Map" and len(declared.args) == 2
-    return is_keyed and declared.args[0].name in ("Int", "BigInt") and program.has.typed_keys
+    return is_keyed and (declared.args[0].name in ("Int", "BigInt"))
 
 
 def tuple_key(slot: n.Slot) -> tuple[str, ...]:

@@ -43,7 +43,7 @@ def is_literal(default: n.Node, program: Program) -> bool:
             case n.Name(name):
                 return name in program.variants
             case n.Record(name):
-                return name in program.records and program.has.plain_records
+                return name in program.records
         return isinstance(node, n.Literal | n.Unit | n.ListLit)
 
     return all(map(is_plain, walk(default)))

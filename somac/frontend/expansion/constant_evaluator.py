@@ -173,11 +173,6 @@ class _Evaluator:
 
     def _hole(self, part: n.Hole) -> Value:
         assert part.expr is not None
-        names = (node.name for node in walk(part.expr) if isinstance(node, n.Call))
-        if not self._program.has.resolved_names and any(
-            name in BUILTINS and BUILTINS[name].late for name in names
-        ):
-            raise NotConstant(f"this edition does not evaluate `{{{part.text}}}` in a string")
         return self._value(part.expr)
 
     def _binary(self, node: n.Binary) -> Value:
@@ -248,7 +243,7 @@ class _Evaluator:
         if n.SHARED in dict(fields):
             raise NotConstant("a spread into a named record runs only in a handler")
         types = field_types(n.TypeRef(name), self._program)
-        mark = {} if self._program.has.plain_records else {"_type": name}
+        mark = {}
         values = {key: self._member(value, types.get(key, ANY)) for key, value in fields}
         return self._converted(mark | values, n.TypeRef(name))
 
@@ -268,9 +263,7 @@ class _Evaluator:
         """Return the type of a part of a value. Older editions do not widen those."""
         if declared.name == "Decimal" and not has_decimals(self._program):
             return ANY
-        return (
-            ANY if declared.name == "Float" and not self._program.has.enforced_types else declared
-        )
+        return declared
 
     def _completed(self, entries: dict[str, Value], declared: n.TypeRef) -> Value:
         record = self._program.records.get(declared.name)
@@ -279,7 +272,7 @@ class _Evaluator:
             key: self._converted(value, self._inner(types.get(key, inner_type(declared))))
             for key, value in entries.items()
         }
-        is_complete = record and not record.partial and self._program.has.plain_records
+        is_complete = record and (not record.partial)
         if record:
             for field in record.fields:
                 if field.name in entries:

@@ -155,16 +155,7 @@ class ConstantScope:
         node = list_with_spread(node)
         if isinstance(node, n.Call):
             return with_literal_pattern(node)
-        if isinstance(node, n.Str) and not self.program.has.modern_syntax:
-            # An unknown name must not refer to a variable at the use.
-            parts = (f"{{{p.text}}}" if self._is_text(p) else p for p in node.parts)  # type: ignore[union-attr]
-            return replace(node, parts=tuple(parts))
         return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)
-
-    def _is_text(self, part: str | n.Hole) -> bool:
-        return isinstance(part, n.Hole) and any(
-            constant_problem(node, self.program) for node in walk(part)
-        )
 
     def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
         if sum(1 for _ in walk(value)) > limits.CONSTANT_NODES:

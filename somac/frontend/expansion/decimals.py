@@ -5,8 +5,6 @@ Before it was one, the name was documentation, and such a parameter received a F
 
 from __future__ import annotations
 
-from .. import nodes as n
-from ..ast_walk import walk
 from ..program import Program
 
 TYPE = "Decimal"
@@ -17,13 +15,7 @@ def has_decimals(program: Program) -> bool:
     """Return whether the program names the type, and has an edition or calls `decimal`."""
     if not names_decimal(program):
         return False
-    if program.has.decimals:
-        return True
-    return BUILTIN not in program.handlers and any(
-        isinstance(node, n.Call) and node.name == BUILTIN and not node.bare
-        for cell in program.cells
-        for node in walk(cell)
-    )
+    return True
 
 
 def names_decimal(program: Program) -> bool:

@@ -59,9 +59,7 @@ class _Expander:
         self._depth = self._expansions = 0
         self._forms = FormRecords(program, self._form_fields, self._declare)
         own = program.type_names | self._records.keys()
-        self._form_names = (
-            {BUILT_IN_FORM, FORM, FORM_FIELD} - own if program.has.exact_formats else set()
-        )
+        self._form_names = {BUILT_IN_FORM, FORM, FORM_FIELD} - own
 
     @property
     def is_needed(self) -> bool:
@@ -89,7 +87,7 @@ class _Expander:
             case n.Handler(routes=(route, *_)) if self._forms.has_form(node):
                 if route.method != "GET" and FORM_ROUTE not in node.annotations:
                     return replace(node, annotations=(*node.annotations, FORM_ROUTE))
-            case n.Handler(routes=routes) if self._program.has.patch_routes and self._has_patch:
+            case n.Handler(routes=routes) if self._has_patch:
                 if {route.method for route in routes} == {"PATCH"}:
                     return replace(node, params=tuple(map(self._as_patch, node.params)))
         return node
@@ -188,7 +186,7 @@ class _Expander:
         """Return the field of a patch: without a default, and a patch itself if it is a record."""
         declared = field.type
         record = self._records.get(self._uses.get(declared.name, declared).name)
-        if record is not None and not is_file_type(record) and self._program.has.patch_routes:
+        if (record is not None) and (not is_file_type(record)):
             whole = n.TypeRef(declared.name, span=declared.span)
             notes = (*declared.notes, (PATCHED, whole.name))
             declared = self._plain(replace(declared, name=PATCH, args=(whole,), notes=notes))

@@ -33,9 +33,6 @@ def omits_request(
         return False
     if not callee.takes(count):
         return True
-    # Optional parameters make both counts fit. Types are inferred later, so the source decides.
-    if not program.has.enforced_types:
-        return False
     rival = without_request.params[index].type
     origins = _origins(program, helper, call.args[index - is_piped], set())
     return not any(_is_request(program, origin, rival) for origin in origins)

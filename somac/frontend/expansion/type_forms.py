@@ -43,7 +43,7 @@ class _Expander:
     def __init__(self, program: Program) -> None:
         self._program = program
         types = program.type_names
-        self._has_response = program.has.enforced_types and RESPONSE not in types
+        self._has_response = RESPONSE not in types
         self._aliases: dict[str, n.Alias] = {}
         self._parameters: tuple[str, ...] = ()  # of the generic record that is being expanded
         for alias in (alias for module in program.modules for alias in module.aliases):

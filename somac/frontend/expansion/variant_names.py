@@ -82,8 +82,7 @@ class VariantNames:
         if variants and name not in variants and is_only_a_type and name[0].isupper():
             near = nearest(name, variants)
             fix = f"write `{owner}.{near}`" if near else f"use one of {', '.join(variants)}"
-            if program.has.scoped_variants:
-                self._report(f"'{owner}' has no variant '{name}'", node, fix)
+            self._report(f"'{owner}' has no variant '{name}'", node, fix)
         return self._keys.get((owner, name))
 
     def _by_file(self, node: n.Node) -> n.Node:
@@ -123,6 +122,6 @@ def with_omitted_fields(program: Program) -> Program:
         added = ((field, n.Unit(span=node.span)) for field in omitted)
         return replace(node, fields=(*node.fields, *added)) if omitted else node
 
-    if not (program.has.plain_records and any(optionals.values())):
+    if not (any(optionals.values())):
         return program
     return program.with_cells(tuple(rewrite(cell, completed) for cell in program.cells))

@@ -102,8 +102,6 @@ def _problem(
     program: Program, note: n.Property, earlier: list[n.Property]
 ) -> tuple[str, str] | None:
     word = note.name
-    if not program.has.exact_formats:
-        return f"`{word}` needs edition 2028", 'set `edition = "2028"` in soma.toml'
     if word in (OMIT_NULL, NOT_SECRET, BODY) and note.args:
         return f"`{word}` takes no argument", f"write `{word}`"
     if (note.args or word == WIRE) and not _argument(note):
@@ -124,7 +122,7 @@ def with_file_type(program: Program) -> Program:
 def _with_record(program: Program, name: str, types: dict[str, str]) -> Program:
     is_named = any(re.search(rf"\b{name}\b", source.text) for source in program.sources)
     is_declared = any(cell.name == name for cell in program.all_cells)
-    if is_declared or not (is_named and program.has.exact_formats):
+    if is_declared or not (is_named):
         return program
     refs = (node for cell in program.cells for node in walk(cell) if isinstance(node, n.TypeRef))
     if (span := next((ref.span for ref in refs if ref.name == name), None)) is None:

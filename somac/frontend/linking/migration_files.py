@@ -113,10 +113,6 @@ def _error(message: str, node: n.Node, fix: str) -> Diagnostic:
 
 def _misplaced(file: n.Module, program: Program) -> Iterator[Diagnostic]:
     migration, *others = file.migrations
-    if not program.has.file_scopes:
-        is_main = file.span.source is program.source  # its folder has no soma.toml
-        fix = "check the program that imports it" if is_main else "run `soma fix`"
-        yield _error("a migration file needs edition 2028", migration, fix)
     if _cell_at(program.cells, migration.cell or "") is None:
         fix = "declare that cell again, even if it is empty"
         yield _error(f"no cell is stored as '{migration.cell}'", migration, fix)

@@ -127,7 +127,7 @@ class _CellRewriter:
         # A guard reads a bare slot as a Map, and a workflow has other names, as in `end shipped`.
         is_code = isinstance(section, n.Handler | n.Test | n.Every | n.After | n.DataRule)
         # In older editions, "{notes}" is literal text.
-        if not is_code or self.native or not self.program.has.resolved_names:
+        if (not is_code) or (self.native):
             return set()
         return {
             id(name)
@@ -218,7 +218,7 @@ class _CellRewriter:
             return self._qualified(node, node.args)
         if isinstance(node, n.Call) and self._may_be_builtin(node):
             node = with_literal_pattern(node)
-            if node.name in TAKE_TIME_FORMAT and self.program.has.further_arguments:
+            if node.name in TAKE_TIME_FORMAT:
                 node = with_default_zone(node, is_piped=node.span in self.piped)
         if isinstance(node, n.Pipe) and node.right == n.Name("from_json"):
             return replace(node, right=self._call(n.Call("from_json", (), span=node.right.span)))
@@ -226,9 +226,9 @@ class _CellRewriter:
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
             return self.constants.qualified(node)
-        if self.program.has.tight_negation and isinstance(node, n.Not):
+        if isinstance(node, n.Not):
             return bind_tightly(node)
-        exact = self.program.has.exact_division and not self.native
+        exact = not self.native
         if exact and isinstance(node, n.Assign) and node.op == "/=":
             quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
             return n.Assign(node.name, "=", quotient, span=node.span)
@@ -240,11 +240,7 @@ class _CellRewriter:
     def _lists_items(self, node: n.Field | n.Method) -> bool:
         """Return whether a node is `values` of a List slot that is not used as a Map."""
         slot = self._slot(node.target) if node.name == "values" else None
-        if (
-            slot is None
-            or not self.program.has.list_values
-            or slot_kind(slot.type.name) is not LIST_SLOT
-        ):
+        if (slot is None) or (slot_kind(slot.type.name) is not LIST_SLOT):
             return False
         return not any(
             isinstance(use, n.Method)
@@ -262,7 +258,7 @@ class _CellRewriter:
         match node:
             case n.Block(statements) if any(getattr(one, "pattern", None) for one in statements):
                 node = replace(node, statements=tuple(shorthands.without_patterns(statements)))
-            case n.Field() | n.Method() if self.program.has.optional_chaining:
+            case n.Field() | n.Method():
                 return shorthands.optional_chain(node)
             case n.ListLit():
                 return shorthands.list_with_spread(node)
@@ -271,7 +267,7 @@ class _CellRewriter:
                     message = f"cannot spread into '{name}', which is not a record type"
                     self.report("E052", message, node, "list the fields, or remove the name")
                 return shorthands.record_with_spread(node)
-            case n.Let(value=n.Name() | n.Field() as value) if self.program.has.handler_values:
+            case n.Let(value=n.Name() | n.Field() as value):
                 return replace(node, value=self._function(value))
             case n.Call() if not self.native:
                 node = self._call(node)
@@ -288,9 +284,9 @@ class _CellRewriter:
         elif handler is not None:
             for at, param in enumerate(handler.params[piped:][: len(args)]):
                 is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records
-                if self.program.has.handler_values and not is_data:
+                if not is_data:
                     args[at] = self._function(args[at])
-        elif name == NEW_FORM and name not in self.variables and self.program.has.exact_formats:
+        elif (name == NEW_FORM) and (name not in self.variables):
             args = self._form_arguments(call)
         elif name in _READS_TYPE and len(args) >= second:
             args[second : second + 1] = self._type_argument(call, args[second : second + 1])
@@ -326,7 +322,7 @@ class _CellRewriter:
         """Return the second argument of a builtin that can read typed values, if it has one."""
         is_json = call.name == "from_json"
         match given:
-            case [] if is_json and self.program.has.json_errors:
+            case [] if is_json:
                 end = Span(call.span.source, call.span.end, call.span.end)
                 return [shorthands.type_value(n.TypeRef("Any", span=end))]
             case [option] if is_json and _is_text(option, LENIENT):
@@ -357,7 +353,7 @@ class _CellRewriter:
 
     def _is_type(self, name: str) -> bool:
         is_known = name in (*_VALUE_TYPES, "Any") or name in self.program.sums
-        return is_known or (self.program.has.sound_inference and name[0].isupper())
+        return is_known or (name[0].isupper())
 
     def _is_variable(self, node: n.Name) -> bool:
         return self.variables.get(node.name, node.span.end) <= node.span.start

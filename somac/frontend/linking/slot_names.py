@@ -39,8 +39,6 @@ def with_slot_names(program: Program) -> Program:
 
 def resolve_slot_names(program: Program, cell: n.Cell, section: N) -> N:
     """Return a section of `cell` with the qualified names of slots resolved."""
-    if not program.has.file_scopes:  # in older editions, "{Shop.items.len}" is literal text
-        return section
     nodes = list(walk(section))
     return rewrite(section, _SlotNames(program, cell, nodes).resolved, nodes)
 
@@ -48,7 +46,7 @@ def resolve_slot_names(program: Program, cell: n.Cell, section: N) -> N:
 def spelling_of(program: Program, cell: n.Cell, slot: n.Slot) -> str:
     """Return how the code of `cell` names a slot, for a fix."""
     for owner, namesake in program.slots.get(slot.name, ()):
-        if namesake is slot and program.has.file_scopes:
+        if namesake is slot:
             return _shortest(program, cell, f"{owner.name}.{slot.name}")
     return slot.name
 

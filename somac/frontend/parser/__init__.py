@@ -13,7 +13,6 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from somart.core.base.editions import behaviours_of
 from somart.core.base.lazy_dataclass import Frozen
 
 from .. import nodes as n
@@ -55,7 +54,7 @@ def parse(
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
     with raised_recursion_limit():
-        parser = _Parser(source, scanned, legacy=not behaviours_of(edition).modern_syntax)
+        parser = _Parser(source, scanned, legacy=False)
         parser.run()
         if parser.problems:
             errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
@@ -112,10 +111,10 @@ class _Parser:
         self.source = source
         self.uses: list[n.Use] = []
         self.items: list[n.Node] = []
-        self.scan: ScanResult = scanned or scan(source.text, nested_strings=not legacy)
+        self.scan: ScanResult = scanned or scan(source.text, nested_strings=True)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
-        self.builder = AstBuilder(source, self.clean, legacy=legacy)
+        self.builder = AstBuilder(source, self.clean, legacy=False)
         self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
 
@@ -257,7 +256,7 @@ class _Parser:
 
         try:
             tree = packrat.match(rule, text, start)
-            AstBuilder(self.source, text, legacy=self.builder.legacy).build(tree)
+            AstBuilder(self.source, text, legacy=False).build(tree)
         except RuleMismatch as mismatch:
             if mismatch.position >= len(text.rstrip()):
                 return None

@@ -16,7 +16,6 @@ from ..source import Source, Span
 from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..syntax.shorthands import lambda_of, map_literal, type_value, whole_name
 from . import braces, workflows
-from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
@@ -53,7 +52,7 @@ class AstBuilder:
     def __init__(
         self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True
     ) -> None:
-        self.legacy = legacy
+        self.legacy = False
         self.source = source
         self.text = text
         self.offsets = offsets
@@ -910,7 +909,7 @@ class AstBuilder:
         if otherwise.name == "string":
             reason = self.visit_string(otherwise)
             text = reason.value
-            if not self.legacy and any(isinstance(part, n.Hole) for part in reason.parts):
+            if any(isinstance(part, n.Hole) for part in reason.parts):
                 rejection = n.Refusal(_CONFLICT, reason, span=reason.span)
                 return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
         return n.Require(self.build(constraint), text, span=self.span(tree))
@@ -1186,11 +1185,7 @@ class AstBuilder:
     def _branch(self, tree: ParseTree) -> n.Block:
         """Build a branch of an `if` expression. A final `legacy` return is just its value."""
         block: n.Block = self.build(tree)
-        last = block.statements[-1] if block.statements else None
-        if not (self.legacy and isinstance(last, n.Return)) or last.value.span == last.span:
-            return block
-        value = n.ExprStmt(last.value, span=last.span)
-        return n.Block((*block.statements[:-1], value), span=block.span)
+        return block
 
     def _check_chain(self, tree: ParseTree, rest: list[ParseTree]) -> None:
         if len(rest) > limits.ELSE_IFS:
@@ -1232,7 +1227,7 @@ class AstBuilder:
 
     def text_literal(self, tree: ParseTree) -> n.Str:
         """Build a string literal without interpolation."""
-        value = self.plain_string(tree) if self.legacy else self.visit_string(tree).value
+        value = self.visit_string(tree).value
         triple = word(tree).startswith('"""')
         return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
 
@@ -1342,7 +1337,7 @@ class AstBuilder:
             return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
         if self.offsets is not None:
             offsets = [self.offsets[i] for i in offsets]
-        parts = interpolate(self.source, value, offsets, self.legacy)
+        parts = interpolate(self.source, value, offsets, False)
         if "{{" in value:
             value = "".join(part if isinstance(part, str) else _braced(part) for part in parts)
         return n.Str(value, parts, triple, span=self.span(tree))
@@ -1353,7 +1348,7 @@ class AstBuilder:
 
     def _string_value(self, tree: ParseTree) -> tuple[str, Sequence[int]]:
         try:
-            return string_value(word(tree), tree.start, self.legacy)
+            return string_value(word(tree), tree.start, False)
         except InvalidEscape as invalid:
             escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
             hint = r"the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`"
@@ -1383,13 +1378,13 @@ def interpolate(
 ) -> tuple[str | n.Hole, ...]:
     """Split a string into literal text and interpolations."""
     visible = value
-    if not legacy and "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
+    if "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
         escaped = (source.text[at] == "\\" for at in offsets)
         visible = "".join(
             _MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False)
         )
     parts: list[str | n.Hole] = []
-    pieces = braces.legacy_pieces(value) if legacy else braces.pieces(visible)
+    pieces = braces.pieces(visible)
     for piece in pieces:
         if isinstance(piece, str):
             parts.append(piece if visible is value else piece.translate(_UNMASK))
@@ -1399,7 +1394,7 @@ def interpolate(
             span = Span(source, places[0], places[-1])
             parts.append(n.Hole(text, None, _UNCLOSED, expects_end=True, span=span))
         else:
-            parts.append(_parse_interpolation(source, text, places, legacy))
+            parts.append(_parse_interpolation(source, text, places, False))
     return _merged(parts)
 
 
@@ -1422,23 +1417,19 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], lega
     inner = offsets[1:]
     if path := _path(source, text, inner):
         return n.Hole(text, path, span=span)
-    scanned = scan(text, nested_strings=not legacy)
+    scanned = scan(text, nested_strings=True)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
-    if legacy and (error := reserved_word_error(scanned, source.text)):
-        return n.Hole(text, None, error, span=span)
     from . import packrat  # importing parsimonious would slow commands that parse nothing
 
     try:
         tree = packrat.match(
             "hole", scanned.clean, scanned.tokens[0].start if scanned.tokens else 0
         )
-        if tree.kids[1:] and not legacy:
+        if tree.kids[1:]:
             raise RuleMismatch("END", tree.kids[1].start)
-        builder = AstBuilder(source, scanned.clean, inner, legacy)
+        builder = AstBuilder(source, scanned.clean, inner, False)
         expr = builder.build(tree.kids[0])
-        if legacy and any(isinstance(node, n.NamedArgument) for node in walk(expr)):
-            return n.Hole(text, None, "expected ')', found '='", span=span)  # it was always text
     except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)
         at_end = index >= len(scanned.tokens)

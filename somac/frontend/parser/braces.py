@@ -10,29 +10,11 @@ from somart.core.base.lazy_pattern import lazy_pattern
 Piece = str | tuple[int, int]
 """Literal text, or the positions of an interpolation's braces. An unclosed one ends at the end."""
 
-_STOP = lazy_pattern(r"[}:;]")
 _BRACE = lazy_pattern(r"[{}]")
 _TOKEN = lazy_pattern(r'"(?>[^"\\]|\\.)*+"?|[(){}\[\]:;]', re.DOTALL)
 _REGEX_SYNTAX = lazy_pattern(r"\{[0-9]+,[0-9]*\}|(?<=\\[pP])\{\^?[A-Z]\w*\}")
 _EMPTY = lazy_pattern(r"\{\s*(?:\}|\Z)")
 _FORMAT_SPEC = lazy_pattern(r"\{\s*[\w.]+:[<>^+0-9]*[.,<>^][0-9.,]*[a-z%]?\s*\}")
-
-
-def legacy_pieces(value: str) -> Iterator[Piece]:
-    """Split a string before edition 2028: braces that are empty or have `:` or `;` are text."""
-    last, position, stop = value.rfind("}"), 0, -1
-    while -1 < (opening := value.find("{", position)) < last:
-        if stop <= opening:
-            found = _STOP.search(value, opening + 1)
-            assert found is not None  # the last `}` matches, if nothing earlier does
-            stop = found.start()
-        if value[stop] != "}" or stop == opening + 1:
-            yield value[position : opening + 1]
-            position = opening + 1
-        else:
-            yield from (value[position:opening], (opening, stop))
-            position = stop + 1
-    yield value[position:]
 
 
 def pieces(value: str) -> Iterator[Piece]:

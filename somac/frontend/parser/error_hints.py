@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from difflib import get_close_matches
-from functools import lru_cache
 
 from ..catalogue.operators import COMPARISONS
-from ..syntax.lexer import HARD_KEYWORDS, OPENERS, RESERVED, SECTION_WORDS, ScanResult, scan
+from ..syntax.lexer import OPENERS, RESERVED, ScanResult
 from .error_recovery import Brackets
 
 _SECTIONS = [
@@ -145,34 +144,3 @@ def _closest(word: str, candidates: list[str]) -> str | None:
 # --- Keywords in interpolations -------------------------------------------------------------------
 # These words used to be reserved, so such an interpolation was literal text. For compatibility it
 # still is, unless the program also uses the word as an identifier outside of strings.
-
-_BEFORE = frozenset([".", "let", "for"])
-_BEHIND = frozenset([":", "=", "=>", "->"])
-
-
-def reserved_word_error(interpolation: ScanResult, text: str) -> str | None:
-    """Return an error if an interpolation has a keyword that `text` never uses as an identifier."""
-    for index in range(len(interpolation.tokens)):
-        word = interpolation.word(index)
-        field = index > 0 and interpolation.word(index - 1) == "."
-        if word in (HARD_KEYWORDS if field else SECTION_WORDS) and word not in _names(text):
-            return f"expected {'identifier' if field else 'expression'}, found '{word}'"
-    return None
-
-
-@lru_cache(maxsize=4)
-def _names(text: str) -> frozenset[str]:
-    """Return the keywords that a program declares as identifiers or accesses as fields."""
-    scanned = scan(text)
-    words = [scanned.word(i) for i in range(len(scanned.tokens))]
-    found, brackets = set(), [""]
-    for index, word in enumerate(words):
-        if word in ("(", "[", "{"):
-            brackets.append(word)
-        elif word in (")", "]", "}") and len(brackets) > 1:
-            brackets.pop()
-        elif word in HARD_KEYWORDS and brackets[-1] != "[":  # `[on: "x"]` is an option
-            before, behind = words[index - 1], words[index + 1 : index + 2]
-            if before in _BEFORE or not _BEHIND.isdisjoint(behind):
-                found.add(word)
-    return frozenset(found)

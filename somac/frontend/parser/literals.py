@@ -34,7 +34,6 @@ def duration_ms(number: str, unit: str) -> int:
 
 # --- string literals ------------------------------------------------------------------------------
 
-_LEGACY_ESCAPE = re.compile(r'\\([nt\\"])')
 _HEX = "[0-9a-fA-F]"
 _ESCAPE = re.compile(
     rf"\\(u[dD][89abAB]{_HEX}{{2}}\\u{_HEX}{{4}}|u{_HEX}{{4}}|u\{{{_HEX}{{1,6}}\}}|.)", re.DOTALL
@@ -58,7 +57,7 @@ def _unescaped(escape: re.Match[str], first: int) -> str:
         raise InvalidEscape(first + escape.start(), first + escape.end()) from None
 
 
-def string_value(raw: str, start: int, legacy: bool = True) -> tuple[str, Sequence[int]]:
+def string_value(raw: str, start: int, legacy: bool = False) -> tuple[str, Sequence[int]]:
     """Return a string literal's value, and the source offset of each character and of its end.
 
     An unknown escape raises InvalidEscape, or with `legacy` stays as it is written.
@@ -71,7 +70,7 @@ def string_value(raw: str, start: int, legacy: bool = True) -> tuple[str, Sequen
     parts: list[str] = []
     offsets: list[int] = []
     position = 0
-    for escape in (_LEGACY_ESCAPE if legacy else _ESCAPE).finditer(inner):
+    for escape in (_ESCAPE).finditer(inner):
         at = escape.start()
         parts += inner[position:at], _unescaped(escape, first)
         offsets.extend(range(first + position, first + at + 1))

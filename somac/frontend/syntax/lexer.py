@@ -149,7 +149,7 @@ class ScanResult:
 class _Scanner:
     def __init__(self, text: str, nested_strings: bool) -> None:
         self.text = text
-        self.nested_strings = nested_strings
+        self.nested_strings = True
         self.tokens: list[Token] = []
         self.problems: list[SyntaxProblem] = []
         self.gaps: list[tuple[int, int, str]] = []  # ranges, and the text that fills them
@@ -196,7 +196,7 @@ class _Scanner:
 
     def string(self, start: int, end: int) -> int:
         literal = self.text[start:end]
-        if self.nested_strings and "{" in literal and not literal.startswith('"""'):
+        if ("{" in literal) and (not literal.startswith('"""')):
             masked = masked_string(self.text, start) or literal
             if len(masked) > len(literal):
                 end = start + len(masked)
@@ -293,7 +293,7 @@ def scan(text: str, nested_strings: bool = True) -> ScanResult:
 
     Without `nested_strings`, a quote in an interpolation ends the string, as before edition 2028.
     """
-    return _Scanner(text, nested_strings).run()
+    return _Scanner(text, True).run()
 
 
 def describe_token(scanned: ScanResult, index: int) -> str:

@@ -30,7 +30,7 @@ class Context:
             if call.callee and not call.cancels and call.caller.cell.kind != "test"
         ]
         self.tables = Tables(program, (call.callee for call in self.jobs if call.callee))
-        self.enforces_types = program.has.enforced_types and manifest.serve.types != "loose"
+        self.enforces_types = manifest.serve.types != "loose"
         self.types = RowTypes(self.tables, self.enforces_types)
         self.unit_variants = [
             name for name, info in program.variants.items() if info.decl.shape == "unit"

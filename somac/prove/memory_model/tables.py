@@ -118,7 +118,7 @@ class Tables:
             return is_shared(program, table.cell)
 
         tables = [x for x in self if x.cell.kind != "test" and x.name in self.owners]
-        if not program.has.shared_cells or not any(map(is_in_database, tables)):
+        if not any(map(is_in_database, tables)):
             return ()
         return tuple(table.name for table in tables if not is_in_database(table))
 

@@ -44,12 +44,7 @@ def validated_types(program: Program, declared: n.TypeRef | None, path: Path) ->
         return (UNIT,)
     if record.partial:
         return validated_types(program, replace(field.type, optional=True), path[1:])
-    default = field.default and n.SCALAR_LITERAL_TYPES.get(type(field.default))
-    is_widened = default == INT and field.type.name in v.NUMBERS
-    is_checked = field.default is None or program.has.enforced_types
-    if is_checked or default == field.type.name or is_widened:
-        return validated_types(program, field.type, path[1:])
-    return ANY
+    return validated_types(program, field.type, path[1:])
 
 
 def runtime_kind(program: Program, declared: n.TypeRef) -> str | None:
@@ -58,7 +53,7 @@ def runtime_kind(program: Program, declared: n.TypeRef) -> str | None:
         return declared.name
     if declared.name in formatted_types(program):
         return STRING
-    if declared.name in program.sums and program.has.enforced_types:
+    if declared.name in program.sums:
         return v.VARIANT
     return MAP if declared.name in program.records else None
 
@@ -88,7 +83,7 @@ def plain_name(declared: n.TypeRef) -> str:
 
 def declared_name(program: Program, declared: n.TypeRef | None, path: Path) -> str:
     """Return `Value.declared` at `path` inside a validated value, or "" if it is of no use."""
-    if declared is None or not program.has.enforced_types:
+    if declared is None:
         return ""
     record = program.records.get(declared.name)
     if path:

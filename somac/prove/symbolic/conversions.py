@@ -82,7 +82,7 @@ def _applied(
             unmarked = v.of_map({"_type": NULL}, run.unknown((MAP,)).size, value)
             return choice(value.is_(MAP), replace(unmarked, names=None), value)
         case Action.CHECK | Action.ADAPT if (declared := conversion.wanted.ref) is not None:
-            may_differ = program.has.enforced_types and not _is_static(types.of(node))
+            may_differ = not _is_static(types.of(node))
             run.may_fail(t.boolean(may_differ or types.declarations.is_constrained(declared)))
             return as_declared(run, program, declared, value, node)
     return run.unknown()
@@ -162,23 +162,18 @@ class _Codec:
     """Converts lazily, as types may be recursive. `other` is an arbitrary value at each path."""
 
     def __init__(self, program: Program, is_static: bool) -> None:
-        self._program, self._is_enforced = program, program.has.enforced_types
+        self._program, self._is_enforced = program, True
         self._numbers: tuple[str, ...] = ()
         if has_decimals(program):
             self._numbers += (DECIMAL,)
-        if self._is_enforced:
-            self._numbers += (FLOAT,)
+        self._numbers += (FLOAT,)
         # Only a dynamic String can be a UUID or a time in another spelling.
         self._respelled = frozenset() if is_static else formatted_types(program)
 
     def may_change(self, declared: n.TypeRef) -> bool:
         records = self._program.records
         return any(
-            name in (*self._numbers, *self._respelled, *self._program.sums)
-            or (
-                name in records
-                and (self._is_enforced or any(f.default for f in records[name].fields))
-            )
+            name in (*self._numbers, *self._respelled, *self._program.sums) or (name in records)
             for name in reachable_types(self._program, declared)
         )
 
@@ -188,7 +183,7 @@ class _Codec:
         if not self.may_change(declared):
             return value
         changed = self._changed(declared, value, other)
-        is_formatted = self._is_enforced and declared.name in formatted_types(self._program)
+        is_formatted = declared.name in formatted_types(self._program)
         type_name = declared.name if is_formatted else ""
         return replace(changed, declared=type_name, identified=t.FALSE)
 
@@ -241,11 +236,11 @@ class _Codec:
         def field(name: str) -> Value:
             found, free = value.field(name), other.field(name)
             if name not in fields:  # it may be omitted
-                return choice(free.truth, NULL, found) if self._is_enforced else found
+                return choice(free.truth, NULL, found)
             declared = fields[name]
             if declared.default is not None:
                 default = self._default(declared) or free
-                is_certain = t.boolean(self._is_enforced and not declared.type.optional)
+                is_certain = t.boolean(not declared.type.optional)
                 filled = choice(t.or_(is_certain, free.nan), default, NULL)
                 found = choice(found.is_(UNIT), filled, found.only(*v.PRESENT))
             return self.convert(declared.type, found, free)

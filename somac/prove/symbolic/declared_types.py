@@ -14,7 +14,6 @@ from ..memory_model import values as v
 from ..memory_model.state import Layer
 from ..memory_model.type_paths import (
     declared_name,
-    reachable_types,
     runtime_kind,
     validated_types,
     variants_of,
@@ -86,7 +85,7 @@ def _with_nullable(program: Program, declared: n.TypeRef | None, value: Value) -
     if (record := program.records.get(declared.name)) is None:
         return value
     # Older editions do not validate defaults.
-    inner = {f.name: f.type for f in record.fields if program.has.enforced_types}
+    inner = {f.name: f.type for f in record.fields}
     field = cache(lambda name: _with_nullable(program, inner.get(name), value.field(name)))
     nullable = (f.name for f in record.fields if UNIT in validated_types(program, f.type, ()))
     return replace(value, field=field, nullable=tuple(nullable))
@@ -125,7 +124,6 @@ def guarantees(
     if record and depth and value.may_be(MAP):
         for field in record.fields:
             is_nested = field.type.name in (*program.records, *program.sums, LIST, "UUID")
-            is_nested &= program.has.enforced_types or not field.default
             # `check` validates the default only of a field with constraints.
             if field.type.constraints or is_nested:
                 inner = guarantees(program, field.type, value.field(field.name), depth - 1, checks)
@@ -182,27 +180,4 @@ def scalar_types(program: Program, declared: n.TypeRef) -> Types | None:
 
 def as_read(run: Execution, program: Program, declared: n.TypeRef | None, value: Value) -> Value:
     """Return a stored value as it is read back: defaults and former names may fill its fields."""
-    is_complete = program.has.enforced_types  # The write has filled them already.
-    if declared is None or is_complete or not _is_translated(program, declared):
-        return value
-    record = program.records.get(declared.name)
-    if record is None or not value.may_be(MAP):
-        nested = value.is_(LIST, MAP, v.VARIANT)
-        return v.choice(nested, run.unknown(v.union(value.only(LIST, MAP, v.VARIANT).cases)), value)
-    fields = {}
-    for field in record.fields:
-        found = value.field(field.name)
-        is_recursive = declared.name in reachable_types(program, field.type)
-        found = run.unknown() if is_recursive else as_read(run, program, field.type, found)
-        if (field.default is not None or field.was is not None) and found.may_be(UNIT):
-            found = v.choice(found.is_(UNIT), run.unknown(), found)
-        fields[field.name] = found
-        if field.was is not None:
-            fields.setdefault(field.was.name, run.unknown())
-    filled = v.of_map(fields, run.unknown((MAP,)).size, value)
-    return v.choice(value.is_(MAP), replace(filled, names=None), value)
-
-
-def _is_translated(program: Program, declared: n.TypeRef) -> bool:
-    records = (program.records.get(name) for name in reachable_types(program, declared))
-    return any(f.default or f.was for record in records if record for f in record.fields)
+    return value

@@ -274,7 +274,7 @@ class FallibleInterpreter(Interpreter):
 
     def _require_type(self, declared: n.TypeRef, node: n.Node) -> None:
         program, value = self.context.program, self._values[id(node)]
-        is_typed = program.has.enforced_types and is_static(program, node)
+        is_typed = is_static(program, node)
         if not self._is_bookkeeping(node, declared):
             self.run.may_fail(t.not_(fits(self.context, declared, value, is_typed)))
 

@@ -212,7 +212,7 @@ class Interpreter:
         return NOTHING if self.run.now.path is FALSE else last
 
     def _match(self, subject: Value, arms: Sequence[n.Arm], is_total: bool) -> Value:
-        if not arms and is_total and self.context.program.has.total_matches:
+        if (not arms) and is_total:
             self.run.fail()
             return NOTHING
         if not arms:
@@ -250,7 +250,7 @@ class Interpreter:
         if raises:
             self.run.fail(is_error)
         else:
-            self._early_returns += self._has_caught and self.context.program.has.passed_failures
+            self._early_returns += bool(self._has_caught)
             self.branch(is_error, lambda: self.leave(value), lambda: NULL)
         if not value.may_be(MAP):
             return value
@@ -359,8 +359,6 @@ class Interpreter:
         fields = {name: self.value(value) for name, value in node.fields}
         info = self.context.program.variants.get(node.name)
         if info is None or info.decl.shape != "struct":
-            if not self.context.program.has.plain_records:
-                fields = {"_type": v.of_string(node.name), **fields}
             return v.of_map(fields, t.number(len(fields)))
         if fields.keys() != dict(info.decl.fields).keys():
             raise Unmodelled("a variant with other fields than declared", node)
@@ -483,8 +481,6 @@ class Interpreter:
             name, args = update
             given = args[:2] if name == "with" else args
             new = self._builtins.update(name, [old, *map(self.value, given)], node)
-        elif node.divisor is not None and self.context.program.truncates(node):
-            new = self.ops.arithmetic("//", old, self.value(node.divisor), node)
         elif node.op == "=":
             new = self.value(node.value)
         else:

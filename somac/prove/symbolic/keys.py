@@ -43,7 +43,7 @@ def visible_key(program: Program, slot: n.Slot, table: Table, key: Term) -> Valu
     if table.components:
         parts = zip(slot.type.args[0].args, components(table.components, key), strict=True)
         return v.of_elements([_visible(program, declared, part) for declared, part in parts])
-    if not (slot.type.args[1:] and program.has.typed_keys):
+    if not (slot.type.args[1:]):
         return v.of_string(key)
     return _visible(program, slot.type.args[0], key_number(key) if table.has_int_keys else key)
 
@@ -63,7 +63,7 @@ def stored_key(code: Evaluator, slot: n.Slot, table: Table, key: Value, node: n.
     run = code.run
     if not table.components:
         is_listed = tuple(key.cases) == (INT,) and t.is_call(key.number, "key_number")
-        is_typed = slot.type.args[1:] and code.context.program.has.typed_keys
+        is_typed = bool(slot.type.args[1:])
         if (
             is_typed
             and _has_spellings(code.context.program, slot.type.args[0])

@@ -167,7 +167,7 @@ class Memory:
         row = self._run.row(table, key)
         declared = parse_type(type_text(slot.type))
         is_any = (row_type(slot) or n.TypeRef("Any")).name == "Any"
-        is_exact = declared.holds_strings or (is_any and self._context.program.has.exact_strings)
+        is_exact = declared.holds_strings or (bool(is_any))
         if row.may_be(STRING) and not (is_exact or row.declared):  # No UUID or time is JSON.
             row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
         return choice(self._finds(table, key), row, NULL)
@@ -200,8 +200,8 @@ class Memory:
         run, slot, program = self._run, found[1], self._context.program
         declared = row_type(slot)
         given = node.args[-1] if isinstance(node, n.Method) else node
-        if declared is not None and program.has.checked_writes:
-            is_dynamic = program.has.enforced_types and not is_static(program, given)
+        if declared is not None:
+            is_dynamic = not is_static(program, given)
             if is_dynamic or declared.name not in program.records:
                 value = checked(run, program, declared, value)
         if declared is not None:
@@ -337,9 +337,7 @@ class Memory:
             holds = self._read_only(invariant, [length, v.of_string(slot.name), key])
             failed = run.end_attempt(before)
             is_false = t.and_(holds.is_(BOOL), t.not_(holds.truth))
-            run.fail(
-                t.ite(failed, t.boolean(self._context.program.has.failing_invariants), is_false)
-            )
+            run.fail(t.ite(failed, t.boolean(True), is_false))
 
     def _read_only(self, root: n.Node, args: list[Value]) -> Value:
         """Evaluate an invariant or a guard."""

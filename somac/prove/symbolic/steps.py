@@ -373,7 +373,7 @@ def _environment(context: Context) -> Iterator[Step]:
     yield Step("a restart", partial(_start, hook, False))
     yield Step("the passage of time", _expire)
     program = context.program
-    is_sharing = program.has.shared_cells and any(is_shared(program, x) for x in program.live)
+    is_sharing = any(is_shared(program, x) for x in program.live)
     if is_sharing and (hook or context.tables.per_process()):
         yield Step("the start of another process", partial(_join, hook))
 

@@ -73,8 +73,6 @@ def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
     if not words or is_decided or handler.name.startswith("_") or identity_kind(program, handler):
         return ()
-    if not (program.has.guard_annotations or handler.routes or uses_authentication(program)):
-        return ()
     handlers = (one for cell in program.live for one in handlers_of(cell).values())
     roles = {role for one in handlers for role in names_of(one, ROLE)} - _OTHER_ANNOTATIONS
     patterns = (_ROLE_WORD,) if USER in handler.annotations else (_ROLE_WORD, _LOGIN_WORD)

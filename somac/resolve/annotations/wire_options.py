@@ -158,7 +158,7 @@ def _source(program: Program, handler: n.Handler, param: n.Param) -> str:
 def _has_fields(program: Program, declared: n.TypeRef) -> bool:
     """Return whether a type is a record, or has variants that are JSON objects."""
     item = declared.args[0] if declared.name == "List" and declared.args else declared
-    variants = program.sums.get(item.name, {}).values() if program.has.exact_formats else ()
+    variants = program.sums.get(item.name, {}).values()
     return declared.name in program.records or any(each.shape != "unit" for each in variants)
 
 

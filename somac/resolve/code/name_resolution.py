@@ -382,8 +382,7 @@ class _BodyEnvironment(Frozen):
 
     def resolves_call(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)
-        literal = _is_late(target) and not self.resolution.program.has.resolved_names
-        return not (isinstance(target, UnresolvedCall) or literal)
+        return not (isinstance(target, UnresolvedCall))
 
     def calls_variable(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)

@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from somart.core.base.editions import behaviours_of
-
-from ...frontend.editions import MANIFEST, edition_of
+from ...frontend.editions import MANIFEST
 
 FOLDER = "tests"
 
@@ -20,8 +18,6 @@ def with_test_files(path: str) -> tuple[str, tuple[Path, ...]]:
     project = _project_of_test(Path(path)) or Path(path).parent
     if not (project / FOLDER).is_dir():
         return path, ()
-    if not behaviours_of(edition_of(str(project / MANIFEST))).isolated_tests:
-        return path, ()  # the files of an older project may be programs of their own
     from ...manifest import load_manifest  # lazy: slower to import than a cached check
 
     entry = project / load_manifest(project / MANIFEST)[0].package.entry

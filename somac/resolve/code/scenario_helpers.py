@@ -225,7 +225,7 @@ class _Helpers:
 
     def _is_several_transactions(self, body: Body) -> bool:
         # Older editions let a transaction call such a handler, and fail only when that runs.
-        return self._program.has.isolated_tests and has_each(self._resolution.written(body.root))
+        return has_each(self._resolution.written(body.root))
 
     def _transaction_feature(self, body: Body) -> str | None:
         """Describe what a helper has that a test block cannot have, or return None."""

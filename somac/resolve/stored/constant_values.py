@@ -10,7 +10,6 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.expansion.constant_defaults import has_named_default, is_literal, scalar_literal
 from ...frontend.expansion.constant_evaluator import NotConstant, evaluate
-from ...frontend.expansion.decimals import has_decimals
 from ...frontend.program import Program, per_program
 from .runtime_types import runtime_type
 from .type_facts import codecs_for
@@ -66,9 +65,6 @@ def param_default(param: n.Param, program: Program) -> Value:
         return None
     if isinstance(default, n.Str) and not has_named_default(param):  # it is not interpolated
         param = replace(param, default=replace(default, parts=(default.value,)))
-    is_decimal = param.type.name == "Decimal" and has_decimals(program)
-    if isinstance(default, n.Int) and not (is_decimal or program.has.enforced_types):
-        return default.value
     try:
         return default_of(param, program)
     except NotConstant:  # released programs run with such a default, and `check` warns of it

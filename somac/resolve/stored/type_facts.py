@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, parse_type
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children, walk
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.decimals import has_decimals
 from ...frontend.program import Program, per_program
@@ -87,7 +86,7 @@ def type_facts(program: Program) -> dict[str, Any]:
         },
         "patches": [name for name, record in program.records.items() if record.partial],
         "formats": sorted(formatted_types(program)),
-        "strict_types": program.has.enforced_types,
+        "strict_types": True,
         "unchecked_sums": _unchecked_sums(program),
         "wire": {
             name: {option: value for option, value in vars(options).items() if value}
@@ -101,22 +100,7 @@ def _unchecked_sums(program: Program) -> list[str]:
 
     They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
     """
-    if program.has.checked_sums or not program.sums:
-        return []
-    strings = {
-        child.value.casefold()
-        for cell in program.cells
-        for node in walk(cell)
-        if isinstance(node, n.Binary | n.LiteralPattern | n.Method | n.Param)
-        for child in children(node)
-        if isinstance(child, n.Str)
-    }
-    return [
-        owner
-        for owner, variants in program.sums.items()
-        if all(variant.wire is None for variant in variants.values())
-        and not strings.isdisjoint(map(str.casefold, variants))
-    ]
+    return []
 
 
 def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:

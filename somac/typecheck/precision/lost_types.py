@@ -83,7 +83,7 @@ class _Effect(Frozen):
 def lost_types(program: Program) -> list[Trap]:
     """Return a warning for each operation whose result depends on a type that was lost."""
     types = infer(program.sequential or program)  # a type that is lost stays lost across a step
-    if not program.has.enforced_types or types.mismatches:
+    if types.mismatches:
         return []
     warnings: dict[int, Trap] = {}
     inconclusive: dict[int, Trap] = {}

@@ -68,7 +68,7 @@ def check_arguments(
         label = _label(builtin, position, argument)
         if _needs_value(parameter):
             context.present(argument, label)
-        is_unit = context.has.sound_inference and context.type(argument).kind == "Unit"
+        is_unit = context.type(argument).kind == "Unit"
         if not (is_declared or is_unit or _is_converted(context, parameter)):
             continue
         if _fits(context, parameter, argument):
@@ -114,7 +114,7 @@ def _remedy(
         (old.span, new.span) for old, new in zip(args, orders[0], strict=True) if old is not new
     ]
     is_certain = len(orders) == 1 and all(_is_listed(old) for old, _ in moves)
-    if not (is_certain and context.has.trap_errors):  # an upgrade must keep the meaning
+    if not (is_certain):  # an upgrade must keep the meaning
         return _Remedy(fix)
     return _Remedy(fix, tuple(Edit(old.start, old.end, new.text) for old, new in moves))
 
@@ -140,10 +140,9 @@ def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.
     """Return the signature that takes this many arguments, and fits most of the leading ones."""
     if len(builtin.signatures) == 1:
         return builtin.signatures[0]
-    older = [signature for signature in builtin.signatures if signature.label == "older"]
     current = [signature for signature in builtin.signatures if signature.label != "older"]
     # Of equally close signatures the first wins, and an older one accepts more.
-    candidates = current if context.has.sound_inference else older + current
+    candidates = current
 
     def closeness(signature: Signature) -> tuple[bool, int, int]:
         fitting = 0
@@ -204,7 +203,7 @@ def _kinds_at_run_time(context: BodyContext, given: Type, accepted: frozenset[st
         return set(accepted)
     kinds = {UNIT} if given.absence else set()
     # An exact quotient of Ints is an Int, and before edition 2028 any Float may be one.
-    if given.kind == "Float" and (given.inexact or not context.has.enforced_types):
+    if given.kind == "Float" and (given.inexact):
         kinds.add("Int")
     return kinds & accepted
 
@@ -237,7 +236,7 @@ def _is_time_call(node: n.Expr) -> bool:
 
 
 def _is_converted(context: BodyContext, parameter: Parameter) -> bool:
-    return parameter.leniency == "as" and context.has.trap_errors
+    return parameter.leniency == "as"
 
 
 def _check_conversion(
@@ -295,8 +294,6 @@ def _reject(
     context: BodyContext, parameter: Parameter, argument: n.Expr, label: str, remedy: _Remedy
 ) -> None:
     given = _given_type(context, argument)
-    if given.kind == "Int" and not context.has.type_errors:
-        return  # many builtins convert an Int, and programs without an edition rely on that
     message = f"{label}: expected {_phrase(parameter)}, got {given}"
     context.reject(argument, message, remedy.fix, *remedy.edits)
 
@@ -316,8 +313,7 @@ def _warn_of_failure(
     context: BodyContext, argument: n.Expr, given: Type, message: str, remedy: _Remedy
 ) -> None:
     # Without an edition, nothing holds a value to its declared type, so the call may well work.
-    if context.has.type_errors:
-        context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)
+    context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)
 
 
 def _given_type(context: BodyContext, argument: n.Expr) -> Type:

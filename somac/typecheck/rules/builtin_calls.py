@@ -29,7 +29,7 @@ from ...resolve.annotations.wire_options import is_file
 from ...resolve.code.call_syntax import calls, listed_keys, literal_string
 from .. import model as t
 from ..context import BodyContext, quoted
-from ..conversions import Action, action_for, is_widened
+from ..conversions import action_for, is_widened
 from ..declarations import conversion
 from ..findings import ARGUMENT_AS_TEXT, ERASING_SPREAD, UNORDERED
 from ..model import Absence, Type
@@ -133,12 +133,7 @@ def builtin_call(
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
-    if (
-        context.has.sound_inference
-        and builtin.name in HIGHER_ORDER
-        and len(args) > 1
-        and not applies
-    ):
+    if (builtin.name in HIGHER_ORDER) and (len(args) > 1) and (not applies):
         applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
     fits = check_arguments(context, builtin, args, applies)
     if applies:
@@ -154,7 +149,7 @@ def builtin_call(
         context.signatures.responding.add(id(context.body.root))
     if call.name in ("with", "merge"):
         _drop_stale_mark(call, found)
-    if call.name in _SPREAD_COUNTS and found.kind == "Map" and context.has.own_fields:
+    if (call.name in _SPREAD_COUNTS) and (found.kind == "Map"):
         return found._replace(has_data_keys=found.element.dynamic and _has_data_keys(call))
     return found
 
@@ -194,7 +189,7 @@ def _reduce(call: Call) -> Type:
     total = context.type(call.args[1])
     is_nested = any(call.name == "reduce" for call in calls(walk(call.args[-1])))
     passes = 1 if is_nested else LOOP_PASSES  # the passes of nested calls would multiply
-    for _ in range(passes if context.has.sound_inference or total.kind in t.SCALARS else 0):
+    for _ in range(passes):
         result, _passed = _applied(call, t.shape({"acc": total, "val": call.item}))
         before, total = total, t.join(total, result)
         if total == before or not context.signatures.infers:
@@ -235,7 +230,7 @@ def _has_data_keys(call: Call) -> bool:
 def _map(call: Call) -> Type:
     if len(call.args) == 2 and literal_string(call.args[0]) is None:
         kind = call.type(0).kind  # a List and a function, or one entry
-        if kind == "Lambda" and call.context.has.trap_errors:
+        if kind == "Lambda":
             message = "this builds a Map with the lambda as its key, and does not call it"
             fix = f"reorder the arguments: `map({', '.join(map(quoted, call.args[::-1]))})`"
             call.context.trap(ARGUMENT_AS_TEXT, call.args[0], call.type(0), message, fix)
@@ -314,14 +309,7 @@ def _updated(call: Call, base: Type, added: Mapping[str, Type]) -> Type:
 
 def _drop_stale_mark(call: Call, found: Type) -> None:
     """Remove the `_type` of a record that is spread into one with other fields."""
-    declarations = call.context.declarations
-    fields = declarations.fields(found)
-    if call.context.has.plain_records or fields is None or not getattr(call.node, "sugar", False):
-        return
-    spread = (call.type(0), call.type(1)) if call.name == "merge" else (call.type(0),)
-    for name in {one.name for one in spread} & call.context.signatures.marked:
-        if fields.keys() != {field.name for field in declarations.program.records[name].fields}:
-            call.context.convert(call.node, Action.UNMARK)
+    return
 
 
 def _without(call: Call) -> Type:
@@ -342,7 +330,7 @@ def _merge(call: Call) -> Type:
     merged = merged_fields(context, base, call.args[1]) if call.args[1:] else {}
     if any(context.type(side).absence for side in call.args):
         return t.MAP
-    if context.has.sound_inference and base.kind == update.kind == "Map":
+    if base.kind == update.kind == "Map":
         return t.join(base, update)
     added = context.declarations.fields(update)
     if added is None or (base.members and not context.signatures.infers):
@@ -403,7 +391,7 @@ def _push(call: Call) -> Type:
 
 
 def _flatten(call: Call) -> Type:
-    if call.item.kind != "List" or (call.context.has.sound_inference and call.item.absence):
+    if call.item.kind != "List" or (call.item.absence):
         return t.LIST
     return call.item.present._replace(filled=False, parts=())
 
@@ -416,7 +404,7 @@ def _sort_by(call: Call) -> Type:
         if (name := literal_string(by)) is not None:
             _check_order(call, call.named_column(name, by), by)
         note_field_name(context, call.name, by, call.args[0])
-        word = literal_string(direction) if direction and context.has.sound_inference else None
+        word = literal_string(direction) if (direction) else None
         if direction and word is not None and word.lower() not in DIRECTIONS:
             message = f"'{word}' is neither a direction nor a known field"
             context.reject(direction, message, 'write "asc" or "desc" after each key')
@@ -449,16 +437,12 @@ def _extreme(call: Call) -> Type:
     for by in call.args[1:2]:
         _check_order(call, key, by)
         key = call.context.type(by.body) if isinstance(by, n.Lambda) else key
-    return (
-        call.item.optional()
-        if call.context.has.sound_inference and key.absence
-        else _end_item(call)
-    )
+    return call.item.optional() if (key.absence) else _end_item(call)
 
 
 def _group_by(call: Call) -> Type:
     key = call.column()
-    is_int = call.context.has.typed_keys and key.kind == "Int" and not key.absence
+    is_int = (key.kind == "Int") and (not key.absence)
     groups = t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
     variants = call.context.declarations.program.sums.get(key.name, {})
     if any(variant.wire is not None for variant in variants.values()):
@@ -479,7 +463,7 @@ def _total(call: Call) -> Type:
         if call.name == "sum_by":  # of no rows, it is the Int 0
             return column._replace(inexact=column.kind != "Int", key_of=None)
         mean = column if column.kind == "Decimal" else t.FLOAT._replace(inexact=True, quotient=True)
-        return mean.optional() if call.context.has.sound_inference else t.ANY
+        return mean.optional()
     if column.declared and column.kind != "String":  # numeric Strings are read as numbers
         message = f"`{call.name}` takes a numeric field, got {column}"
         call.context.reject(call.args[1], message, "use a numeric field")
@@ -612,7 +596,7 @@ def _distinct(call: Call) -> Type:
             complete_items(call.context, items, call.item)
         return call.items
     column = call.column()
-    return t.list_of(column if call.context.has.sound_inference else column.present)
+    return t.list_of(column)
 
 
 def _join_rows(call: Call) -> Type:
@@ -633,7 +617,7 @@ def _end_item(call: Call) -> Type:
 def _first_items(call: Call) -> Type:
     """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
     is_unknown = call.type(0).dynamic and not call.type(0).is_cut_off
-    return _same_kind(call) if is_unknown and call.context.has.sound_inference else call.items
+    return _same_kind(call) if (is_unknown) else call.items
 
 
 def _same_kind(call: Call) -> Type:
@@ -666,14 +650,14 @@ def _extreme_item(call: Call) -> Type:
 
 
 def _widest(call: Call) -> Type:
-    if call.name in ("min", "max") and len(call.args) == 1 and call.context.has.further_arguments:
+    if (call.name in ("min", "max")) and (len(call.args) == 1):
         return _extreme_item(call)
     if call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time:
         wanted = call.context.declarations.type(n.TypeRef(call.type(0).format))
         call.context.expect(call.args[1], wanted, f"argument 2 of `{call.name}`")
         return wanted
     found = t.join_all(call.type(at) for at in range(len(call.args)))
-    if found.members and call.context.has.sound_inference:
+    if found.members:
         message = f"`{call.name}` cannot mix Decimal and Float"
         return call.context.reject(call.node, message, conversion(t.FLOAT, t.DECIMAL))
     return found._replace(key_of=None) if found.kind in t.NUMBERS else t.ANY

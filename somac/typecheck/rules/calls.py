@@ -60,9 +60,7 @@ def call(context: BodyContext, node: n.Call) -> Type:
     if isinstance(target, LocalCall) and args:
         given = context.type(args[0]) if len(args) == 1 else t.tuple_of(map(context.type, args))
         function = context.flow.get(target.var) or t.ANY
-        if context.has.sound_inference and any(
-            one.kind not in ("Lambda", "Any") for one in function.options
-        ):
+        if any(one.kind not in ("Lambda", "Any") for one in function.options):
             fix = "use a lambda"
             if name in BUILTINS:
                 fix = f"rename the variable '{name}', which hides the builtin"

@@ -15,7 +15,7 @@ _IN_URL = re.compile(r"(?:[?&][\w.\[\]-]+=|https?://\S*/)\Z")
 def check_link(context: BodyContext, string: n.Str) -> None:
     """Report such an enum. This service would accept its name, but no other knows it."""
     sums, before = context.declarations.program.sums, ""
-    if sums and context.has.exact_formats:
+    if sums:
         for part in string.parts:
             if isinstance(part, str):
                 before += part

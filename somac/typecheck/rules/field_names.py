@@ -12,7 +12,6 @@ from typing import NamedTuple
 from somart.core.values.field_names import LOOKUP
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import Items, items_of
 from ...resolve.code.call_syntax import literal_string
 from ..context import BodyContext
 from ..conversions import Action
@@ -59,7 +58,7 @@ def note_field_name(
 def note_looked_up_name(context: BodyContext, name: n.Expr, record: Type) -> None:
     """Let `row[name]` read the field by which `sort_by(name)` sorts, also for a wire name."""
     is_computed = literal_string(name) is None and context.type(name).kind == "String"
-    rows = _declared_rows(context, record) if is_computed and context.has.enforced_types else None
+    rows = _declared_rows(context, record) if (is_computed) else None
     if rows is not None and any(field != wire for field, wire in rows.wire_names.items()):
         context.convert_last(name, Action.FIELD_NAME, (LOOKUP, rows.record, rows.wire_names))
 
@@ -83,7 +82,7 @@ def _declared_rows(context: BodyContext, item: Type) -> _Rows | None:
     for option in item.present.options:
         fields = declarations.fields(option)
         # Since edition 2028, a literal or a row of `agg` has no other fields than its type.
-        if not fields or not (option.name or context.has.enforced_types):
+        if not fields:
             return None
         shape = option._replace(fields=fields)
         for field in fields:
@@ -94,13 +93,4 @@ def _declared_rows(context: BodyContext, item: Type) -> _Rows | None:
 
 def _has_only_declared_fields(context: BodyContext, items: n.Expr) -> bool:
     """Return whether no row can have other fields. Before edition 2028, only slots ensure that."""
-    if context.has.enforced_types:
-        return True
-    while isinstance(items, n.Call) and items_of(items.name, len(items.args)) is Items.SOME:
-        if context.resolution.builtin(context.body, items) is None or not items.args:
-            return False
-        items = items.args[0]
-    if not isinstance(items, n.Field | n.Method):
-        return False
-    is_stored = context.resolution.slot(context.body, items.target) is not None
-    return is_stored and context.has.checked_writes
+    return True

@@ -15,7 +15,7 @@ from .. import model as t
 from ..context import BodyContext, quoted
 from ..conversions import Action
 from ..declarations import RECORD_MARK
-from ..findings import FIELD, RECORD_TEST, SHADOWED
+from ..findings import FIELD, RECORD_TEST
 from ..model import Absence, Type
 from .entity_ids import convert_entity_id
 from .field_names import note_looked_up_name
@@ -49,7 +49,7 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         context.infer(argument)
     if slot is not None:
         return _slot_operation(context, node, slot[1], args)
-    if args and t.is_headers(context.type(node.target)) and context.has.exact_formats:
+    if args and (t.is_headers(context.type(node.target))):
         is_lowercase = (literal_string(args[0]) or "").islower()
         context.convert_last(args[0], Action.LOWERCASE, not is_lowercase)
     if node.name == n.INDEX:
@@ -67,10 +67,8 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         if one.kind not in t.MAPS:
             if isinstance(node, n.Field):
                 _other_field(context, node, one)
-            elif context.has.sound_inference:
+            else:
                 _method(context, node, one)
-            if not context.has.sound_inference:
-                return t.ANY
     if any(one.kind not in t.MAPS for one in owner.members):
         return t.ANY
     if isinstance(node, n.Method):
@@ -82,8 +80,6 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
 
 def _property(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
     """Return the type of `.status` and the like on a `try` result or a response, or None."""
-    if not context.has.passed_failures:
-        return None
     if node.name in ("status", "reason") and all(one.is_outcome for one in owner.options):
         if any(node.name in (one.fields or ()) for one in owner.options):
             return None
@@ -106,17 +102,9 @@ def _own_field(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
         record_test(context, node, owner)
     if node.name not in HIDDEN_FIELDS or not (has_field or may_have_any_field(owner)):
         return None
-    if context.has.own_fields:
-        if node.name in SIZES and not has_field:
-            check_counted_fields(context, node, node.target)  # of a response
-        return context.field(owner, node.name, node) if has_field else t.ANY
-    gives = node.name if node.name in ("keys", "values") else "number of fields"
-    message = f"`{quoted(node)}` gives the {gives} of the record, not its field '{node.name}'"
-    fix = f'write `{quoted(node.target)}["{node.name}"]` for the field'
-    if node.name == "size" and not has_field:
-        fix += f", or `{quoted(node.target)}.bytes` for the size of an upload"
-    context.trap(SHADOWED, node, owner, message if has_field or node.name == "size" else "", fix)
-    return None
+    if node.name in SIZES and not has_field:
+        check_counted_fields(context, node, node.target)  # of a response
+    return context.field(owner, node.name, node) if has_field else t.ANY
 
 
 def may_have_any_field(owner: Type) -> bool:
@@ -129,8 +117,6 @@ def may_have_any_field(owner: Type) -> bool:
 
 def record_test(context: BodyContext, node: n.Node, found: Type) -> None:
     """Report code that reads the name of a record's type."""
-    if found.kind in t.NUMBERS and not context.has.plain_records:
-        return  # no edition gives a number a `_type`
     message = f"`{quoted(node)}` reads `_type`, which records do not have since edition 2028"
     context.trap(RECORD_TEST, node, found, message, "tell values apart with variants and `match`")
 
@@ -147,13 +133,10 @@ def _lambda_argument(context: BodyContext, node: n.Method, whole: Type) -> Type:
     at, count = (argument.value for argument in node.args if isinstance(argument, n.Int))
     if whole.fields is not None and tuple(whole.fields) in PAIRS and count == 2:
         return list(whole.fields.values())[at]
-    if context.has.sound_inference:
-        context.present(node.target, f"{count} names")
+    context.present(node.target, f"{count} names")
     if whole.kind == "List" and len(whole.parts) == count:
         return whole.parts[at]
-    if context.has.sound_inference and (
-        whole.parts or whole.kind not in ("List", "Map", "Any", "Never")
-    ):
+    if whole.parts or whole.kind not in ("List", "Map", "Any", "Never"):
         message = f"cannot unpack {whole} into {count} names"
         return context.reject(node, message, _unpacking_fix(context, node))
     return whole.element if whole.kind == "List" else t.ANY
@@ -202,11 +185,11 @@ def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
         if node.name in ("first", "last"):
             return end_item(context, node.target, owner)
         return t.STRING if node.name in ("text", "base64") else t.INT
-    if owner.declared and (context.has.sound_inference or owner.name != t.JSON_STRING.name):
+    if owner.declared:
         fix, replacement = _field_fix(node, owner)
         edits: tuple[Edit, ...] = ()
         is_plain = node.span.text == f"{quoted(node.target)}.{node.name}"
-        if replacement and is_plain and context.has.trap_errors:  # an upgrade must keep the meaning
+        if replacement and is_plain:  # an upgrade must keep the meaning
             edits = (Edit(node.span.start, node.span.end, replacement),)
         message = f"'{quoted(node.target)}' has no field '{node.name}': its type is {owner}"
         context.report(FIELD, node, message, fix, edits=edits)
@@ -248,7 +231,7 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
         note_looked_up_name(context, node.args[0], owner)
     if node.name in ("keys", "values"):
         return _map_field(context, node, owner)
-    if node.name == "split" and node.args and context.has.sound_inference:
+    if (node.name == "split") and (node.args):
         context.expect(node.args[0], t.STRING, "separator")
     return {"has": t.BOOL, "split": t.list_of(t.STRING), "get": t.ANY}.get(node.name, t.INT)
 
@@ -264,10 +247,10 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
         return owner.element if owner.kind == "List" else t.STRING
     if owner.kind == "Map":
         return _entry(context, target, key, owner.element)
-    if owner.kind == "Bytes" and context.has.sound_inference:
+    if owner.kind == "Bytes":
         context.expect(key, t.INT, "index")
         return t.INT
-    options = owner.options if context.has.sound_inference else (owner,)
+    options = owner.options
     if owner.declared and any(one.kind in (*t.NUMBERS, "Bool", "Variant") for one in options):
         return context.reject(
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
@@ -328,21 +311,15 @@ def _slot_operation(
     if operation is None or len(args) < operation.arguments:
         return t.ANY
     stored = context.declarations.type(slot.type).element
-    item = (
-        t.JSON_STRING.optional(stored.absence)
-        if stored.kind == "String" and not context.has.sound_inference
-        else stored
-    )
-    if context.has.sound_inference:
-        context.facts.types[id(node.target)] = t.map_of(item)
+    item = stored
+    context.facts.types[id(node.target)] = t.map_of(item)
     keyed = operation.name in ("get", "has", "delete", "set")
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
         if fits:
-            is_unchecked = not context.has.checked_writes
             value = args[operation.arguments - 1]
-            context.expect(value, stored, f"slot '{slot.name}'", converts=is_unchecked)
-        if operation.name == "set" and not (context.has.sound_inference and stored.absence):
+            context.expect(value, stored, f"slot '{slot.name}'", converts=False)
+        if operation.name == "set" and not (stored.absence):
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT
     if operation.name == "get":
@@ -353,7 +330,7 @@ def _slot_operation(
             context.note_deletion(one.name)
     if operation.name == "keys":
         key = context.declarations.slot_key(slot)
-        key = t.LIST if tuple_key(slot) and not context.has.typed_keys else key
+        key = key
         if is_about_changes(context.body):  # the row of a changed key may be new or deleted
             return t.list_of(key)
         return t.list_of(key._replace(key_of=context.narrowing.container(node.target)))
@@ -370,7 +347,7 @@ def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label
             for pair in zip(key.items, parts, strict=True)
         )
     found = context.type(key)
-    if context.has.typed_keys and not isinstance(key, n.ListLit):
+    if not isinstance(key, n.ListLit):
         return context.expect(key, context.declarations.type(wanted), label, converts=False)
     if not isinstance(key, n.ListLit) and (found.dynamic or found.kind in ("List", "Union")):
         return True

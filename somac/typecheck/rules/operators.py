@@ -16,7 +16,6 @@ from ..model import Type
 from .literal_arguments import check_date_shift
 from .patches import suggest_spread
 from .record_equality import compare_records
-from .unset_variables import check_formatted
 
 ORDERINGS = ("<", "<=", ">", ">=")
 _ORDERED = (*(name for name in t.SCALARS if SCALARS[name].is_ordered), "List")
@@ -37,9 +36,6 @@ def binary(context: BodyContext, node: n.Binary) -> Type:
         return t.BOOL
     if node.op in ORDERINGS:
         return _order(context, node)
-    if node.op == "+" and not context.has.sound_inference:
-        for side in (node.left, node.right):
-            check_formatted(context, side)
     operands = [context.present(side, f"`{node.op}`") for side in (node.left, node.right)]
     return arithmetic(context, node, node.op, *operands)
 
@@ -62,8 +58,7 @@ def unary(context: BodyContext, node: n.Unary) -> Type:
     given = context.infer(node.operand)
     if node.op == "!":
         context.condition(node.operand, by_truthiness=given.kind == "Int" and not given.absence)
-        if context.has.bool_conditions:
-            return t.BOOL
+        return t.BOOL
     found = context.present(node.operand, f"`{node.op}`")
     allowed = ("Bool", "Int") if node.op == "!" else t.NUMBERS
     if found.declared and any(member.kind not in allowed for member in found.options):
@@ -94,7 +89,7 @@ def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
         if right.kind == "Bool" and isinstance(node.right, n.Binary):
             fix = f"to test the defaulted value, write `(… ?? …) {node.right.op} …`"
         context.trap(UNRELATED, node, left, message, fix)
-    elif left.kind == "Record" and right.kind == "Shape" and context.has.sound_inference:
+    elif (left.kind == "Record") and (right.kind == "Shape"):
         misfit = context.declarations.misfit(right, left.present)
         if misfit is None:
             context.expect(node.right, left, "default value")
@@ -127,11 +122,7 @@ def compare(context: BodyContext, node: n.Node, left: Type, right: Type) -> None
     for a in left.options:
         for b in right.options:
             records = a.kind == b.kind == "Record" and context.declarations.misfit(a.present, b)
-            if (
-                _family(a) != _family(b)
-                or records
-                or (context.has.sound_inference and _differ_strictly(a, b))
-            ):
+            if _family(a) != _family(b) or records or (_differ_strictly(a, b)):
                 message = f"cannot compare {left.present} and {right.present}"
                 context.reject(node, message, conversion(b, a.present))
                 return
@@ -146,15 +137,11 @@ def _family(kind: Type) -> str:
 def _order(context: BodyContext, node: n.Binary) -> Type:
     left, right = (context.present(side, f"`{node.op}`") for side in (node.left, node.right))
     for side, found in ((node.left, left), (node.right, right)):
-        if found.declared and not _is_ordered(found, context.has.typed_order):
+        if found.declared and not _is_ordered(found, True):
             message = f"`{node.op}` takes numbers or Strings, got {found}"
             context.reject(side, message, "compare a number or a String, such as a field")
             return t.BOOL
-    while (
-        context.has.typed_order
-        and left.kind == right.kind == "List"
-        and not (left.parts and right.parts)
-    ):
+    while (left.kind == right.kind == "List") and (not (left.parts and right.parts)):
         left, right = left.element, right.element
     for pair in ((left, right), *zip(left.parts, right.parts, strict=False)):
         compare(context, node, *pair)

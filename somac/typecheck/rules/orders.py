@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BUILTINS
-from ...frontend.program import Program, per_program
 from ...resolve.code.call_syntax import literal_string
 from .. import model as t
 from ..declarations import Declarations
@@ -37,20 +36,13 @@ def typed_fields(declarations: Declarations, row: Type) -> dict[str, Type]:
 
     Before edition 2028, that type must come from a record: other Strings may be meant as numbers.
     """
-    declared = _field_type_ids(declarations.program)
     options = [declarations.fields(one) or {} for one in row.present.options]
     fields = {name: t.join_all(one.get(name, t.ANY) for one in options) for name in options[0]}
     return {
         name: field.when_read
         for name, field in fields.items()
         if not field.dynamic and is_ordered(field)
-        if declarations.has.typed_order or field.kind == "Variant" or id(field.ref) in declared
     }
-
-
-@per_program
-def _field_type_ids(program: Program) -> set[int]:
-    return {id(field.type) for record in program.records.values() for field in record.fields}
 
 
 def named_fields(

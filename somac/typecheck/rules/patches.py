@@ -51,8 +51,6 @@ def suggest_spread(context: BodyContext, node: n.Binary) -> None:
 def merged_fields(context: BodyContext, base: Type, patch: n.Node) -> Mapping[str, Type]:
     """Make a spread merge the nested patches of `patch`, and return the types that they get."""
     declarations, plan, types = context.declarations, {}, {}
-    if not context.has.patch_routes:
-        return {}
     known = [fields for member in base.options if (fields := declarations.fields(member))]
     for member in context.type(patch).options:
         for name, field in (declarations.fields(member) or {}).items():

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import assert_never
 
 from ...frontend import nodes as n
 from .. import model as t
 from ..context import BodyContext
-from ..model import Absence, Type
+from ..model import Type
 from .operators import compare
 
 
@@ -75,22 +74,3 @@ def _variant(context: BodyContext, pattern: n.VariantPattern, subject: Type) -> 
 def matches_unit(pattern: n.Node) -> bool:
     """Return whether a pattern is `()`."""
     return isinstance(pattern, n.LiteralPattern) and isinstance(pattern.value, n.Unit)
-
-
-def is_exhaustive(subject: Type, patterns: Iterable[n.Node]) -> bool:
-    """Return whether one of `patterns` is taken to match every value before edition 2028.
-
-    Variants are left to the exhaustiveness check of sum types, and the structure of Maps and Lists
-    is trusted.
-    """
-    literals = set()
-    for pattern in patterns:
-        if isinstance(pattern, n.Wildcard | n.Binding):
-            return True
-        if isinstance(pattern, n.LiteralPattern):
-            literals.add(getattr(pattern.value, "value", None))
-        elif not isinstance(pattern, n.RangePattern | n.PrefixPattern):
-            literals.add(Ellipsis)
-    if subject.absence is Absence.CHECKED and None not in literals:
-        return False
-    return Ellipsis in literals or (subject.kind == "Bool" and {True, False} <= literals)

@@ -14,7 +14,7 @@ _MAP_LIKE = (*t.MAPS, "Any")
 def compare_records(context: BodyContext, left: n.Node, right: n.Node, item: Type) -> None:
     """Ignore the optional fields that are `()` when `item`, of `left`, is compared with `right`."""
     declarations, sides = context.declarations, (item, context.type(right))
-    if not (context.has.plain_records and all(map(_may_have_fields, sides))):
+    if not (all(map(_may_have_fields, sides))):
         return
     records = declarations.records_in(sides[0]) | declarations.records_in(sides[1])
     if context.body.is_test and any(map(_is_vague, sides)) and any(map(_is_literal, sides)):
@@ -29,7 +29,7 @@ def compare_records(context: BodyContext, left: n.Node, right: n.Node, item: Typ
 def complete_items(context: BodyContext, items: n.Node, item: Type) -> None:
     """Complete the literals in a List of records, so that `distinct` finds their duplicates."""
     records = [member for member in item.members if member.kind == "Record"]
-    if len(records) == 1 and context.has.plain_records:
+    if len(records) == 1:
         is_uniform = context.declarations.misfit(item.present, records[0]) is None
         list_type = f"List<{records[0].name}>" if is_uniform else ""
         context.convert_last(items, Action.COMPLETE, list_type)

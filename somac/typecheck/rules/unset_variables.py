@@ -25,7 +25,7 @@ def check_formatted(context: BodyContext, node: n.Node) -> None:
         message = f"`{quoted(node)}` may be unset, but is used in a string"
         fix = "declare a required `setting NAME: String`, test for `()`, or use `??`"
         context.trap("A455", node, value_type, message, fix)
-    elif context.has.trap_errors and _is_declared_optional(context, node, _STEPS):
+    elif _is_declared_optional(context, node, _STEPS):
         message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
         fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
         if _becomes_text(context, node):

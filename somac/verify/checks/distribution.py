@@ -87,9 +87,9 @@ class _DistributionChecker:
         yield from self.shards()
         if sections(self.cell, n.Every):
             # Without an edition, released programs rely on the wording, and a note corrects it.
-            is_raft = has.full_reports and plan.consistency == "strong"
+            is_raft = plan.consistency == "strong"
             leader = "Raft leader" if is_raft else "lowest node ID"
-            leader += ", or the lease holder on PostgreSQL" if has.full_reports else ""
+            leader += ", or the lease holder on PostgreSQL"
             text = f"scheduler: 'every' blocks run on leader node only (leader = {leader})"
             yield self.claim(text, "leader")
         yield from self.quorum()

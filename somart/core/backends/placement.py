@@ -100,7 +100,7 @@ def _global_tables(spec: ProgramSpec) -> list[str]:
 
 def checks_records(spec: ProgramSpec) -> bool:
     """Return whether a program checks the fields of the records that it writes to slots."""
-    return spec.has.checked_writes and bool(spec.records)
+    return bool(spec.records)
 
 
 def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:

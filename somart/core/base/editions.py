@@ -135,11 +135,5 @@ class Behaviours:
 
 @cache
 def behaviours_of(edition: str | None) -> Behaviours:
-    """Return the behaviours of the latest edition, which every program has."""
-    return Behaviours(LATEST)
-
-
-@cache
-def stored_behaviours_of(edition: str | None) -> Behaviours:
-    """Return the behaviours of the program that has written a stored schema."""
+    """Return the behaviours of an edition."""
     return Behaviours(edition)

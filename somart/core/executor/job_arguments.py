@@ -43,10 +43,9 @@ class JobArguments:
         """Do what `read` does, but tolerate only what stored rows may still have."""
         args = _with_requests(self._callers.read, info, args)
         args = self.with_current_copies(info, args)
-        if self._codecs.types.has.enforced_types:
-            typed = zip(map(parse_type, info.types), args, strict=False)
-            pruned = [without_removed_fields(self._codecs, kind, arg) for kind, arg in typed]
-            args = pruned + args[len(pruned) :]
+        typed = zip(map(parse_type, info.types), args, strict=False)
+        pruned = [without_removed_fields(self._codecs, kind, arg) for kind, arg in typed]
+        args = pruned + args[len(pruned) :]
         return self._codecs.arguments(info, _translated(self._reading, info, args))
 
     def with_current_copies(self, info: HandlerInfo, args: list[Value]) -> list[Value]:

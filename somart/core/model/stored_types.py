@@ -8,7 +8,7 @@ from dataclasses import field
 from functools import cache
 from typing import NamedTuple
 
-from ..base.editions import LATEST, Behaviours, stored_behaviours_of
+from ..base.editions import LATEST, Behaviours, behaviours_of
 from ..base.lazy_dataclass import Frozen
 from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
 
@@ -219,7 +219,7 @@ class StoredTypes(Frozen):
     @property
     def has(self) -> Behaviours:
         """The behaviours that concern types, which stored schemas record as the flag `strict`."""
-        return stored_behaviours_of(LATEST if self.strict else None)
+        return behaviours_of(LATEST if self.strict else None)
 
     def keeps_strings(self, row: TypeName) -> bool:
         """Return whether a row of a type is read unchanged if it is a String that contains JSON."""

@@ -45,7 +45,7 @@ class Doubles:
 
     def __init__(self, app: App) -> None:
         self._app = app
-        self._is_isolated = app.spec.isolates_tests
+        self._is_isolated = True
         self._handlers: dict[str, HandlerInfo] = {}
         self._stubs: list[tuple[str, list[Any]]] = []
         self._calls: list[tuple[str, Value]] = []

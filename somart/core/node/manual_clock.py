@@ -132,8 +132,6 @@ class TestClock:
                 assert_row_bounds(app)
                 if spec.has_external_calls:
                     app.doubles = Doubles(app)
-                if not spec.isolates_tests:  # otherwise `init` waits for the test's stubs
-                    await self._start(app)
                 yield app
         app.release_codecs()
 

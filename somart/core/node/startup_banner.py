@@ -33,9 +33,7 @@ def display_host(host: str) -> str:
 
 def dashboard_path(app: App) -> str:
     """Return the path at which a local client can open the dashboard."""
-    return (
-        f"/__soma/?token={dashboard_token()}" if app.spec.exposure.dashboard_token else "/__soma/"
-    )
+    return f"/__soma/?token={dashboard_token()}"
 
 
 def banner(
@@ -50,7 +48,7 @@ def banner(
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
-    if app.spec.exposure.dashboard_token and app.spec.folder is None:
+    if app.spec.folder is None:
         remedy = "to hide them, set X-Forwarded-For in the proxy or use `soma build`"
         line(f"error details: shown to clients on this machine ({remedy})")
     handlers = Dispatcher(app.spec).handlers.values()

@@ -137,7 +137,7 @@ class Condition(Check):
             result = await self._call(method or self.part.method, args)
         except FAILURES as error:
             message = _message_of(error)
-            return "" if self.rule.lenient else f"fails ({message})"
+            return f"fails ({message})"
         holds = result is not False if self.rule.kind == INVARIANT else result is True
         return "" if holds else f"is {text(result)}"
 

@@ -125,8 +125,6 @@ class SchemaCheck:
     @cached_property
     def versions(self) -> OtherVersions | None:
         """The part of a program with an edition that deals with its other versions."""
-        if not self.schema.has.migrations and self._app.added_fields is None:
-            return None
         from .other_versions import OtherVersions
 
         return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self.schema)
@@ -258,7 +256,7 @@ class SchemaCheck:
         from .survey import abandoned_rows
 
         found = abandoned_rows(folder, self.schema)
-        if found and self._app.spec.has.enforced_schema:
+        if found:
             raise SchemaMismatch(found)
         self._warn(list(map(str, found)))
 

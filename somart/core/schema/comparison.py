@@ -94,7 +94,7 @@ def _of_table(
         changes = TypeChanges(old.types, new.types)
         yield from _of_slot(changes, name, before, after)
         yield from _of_lifetime(old, name, after)
-        if new.types.has.enforced_types and not old.types.has.enforced_types:
+        if not old.types.has.enforced_types:
             yield from _of_unchecked_rows(changes, old, name, after)
         # Otherwise the fence of the cell keeps the program from abandoning the migration.
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):

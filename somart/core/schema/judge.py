@@ -106,7 +106,7 @@ class Judge:
         elif is_fatal and leftovers.include(difference):
             findings = verdict.tolerated if allows_rollback(difference) else findings
             finding = Finding(as_leftover(difference), finding.rows)
-        elif not is_fatal and difference.harm == ORPHANS and self._app.spec.has.enforced_schema:
+        elif (not is_fatal) and (difference.harm == ORPHANS):
             advice = _STOPPED if difference.stops_runs else _KEPT
             kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
             if has_migration(difference.line):
@@ -127,7 +127,7 @@ class Judge:
     def _is_fatal(self, change: Difference, record: SchemaRecord, digest: str) -> bool:
         if change.harm in (VOLATILE, *MISPLACES_FILES):  # the digest may not show this change
             return True
-        if not self._app.spec.has.enforced_schema or record.accepted[-1:] == (digest,):
+        if record.accepted[-1:] == (digest,):
             return False
         if change.harm == EXPIRES and change.is_legacy:  # the `ttl` may be older than this deploy
             return False

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..backends.placement import database_scale, outboxes_beside
 from ..base import limits
-from ..base.editions import Behaviours, stored_behaviours_of
+from ..base.editions import Behaviours, behaviours_of
 from ..base.lazy_dataclass import Frozen
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
@@ -232,7 +232,7 @@ class Schema(Frozen):
     @property
     def has(self) -> Behaviours:
         """The behaviours of the program's edition."""
-        return stored_behaviours_of(self.edition)
+        return behaviours_of(self.edition)
 
     def is_on_disk(self, name: str) -> bool | None:
         """Return whether a node without PostgreSQL keeps a table, if that was recorded."""

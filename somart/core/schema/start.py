@@ -55,7 +55,7 @@ async def check_schema(
             except (SchemaMismatch, WrongVersion, StartHookFailed):
                 raise
             except SomaError as error:
-                if app.spec.has.enforced_schema and not (tried.is_set() or is_known):
+                if not (tried.is_set() or is_known):
                     log(f"waiting to compare the program with the stored schema: {error}")
                 tried.set()
                 await trio.sleep(limits.SCHEMA_RETRY_SECONDS)
@@ -64,7 +64,7 @@ async def check_schema(
     nursery.start_soon(keep_trying)
     if not is_known:
         with app.startup.busy("the stored data is being checked", limits.START_CHECK_HOLD_SECONDS):
-            await (done if app.spec.has.enforced_schema else tried).wait()
+            await (done).wait()
     elif check.has_warnings:
         with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS):
             await tried.wait()
@@ -131,5 +131,4 @@ async def _run_once(deploy: Deploy, app: App, hook: StartHook | None) -> None:
             return await deploy.prepare(hook)
         check.repeat_warnings()
     except SomaError as error:
-        if isinstance(error, SchemaMismatch | StartHookFailed) or app.spec.has.enforced_schema:
-            raise
+        raise

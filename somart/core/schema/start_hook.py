@@ -60,10 +60,7 @@ class StartHook:
 
     async def run(self, tasks: trio.Nursery) -> None:
         """Call the hook, unless that has been done. The node is not ready until it succeeds."""
-        if self._app.spec.needs_start_hook:
-            await self.settle()
-        elif not await self._attempt():
-            tasks.start_soon(self._retry)
+        await self.settle()
 
     async def settle(self) -> bool:
         """Call the hook until no outage ends it, and return whether it has succeeded."""
@@ -191,7 +188,7 @@ class StartHook:
         if not is_outage:
             report_failure(error, app.spec.source_map, f"`on {self._name}`")
         # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
-        if error.is_violation or (app.spec.needs_start_hook and not is_outage):
+        if error.is_violation or (not is_outage):
             raise StartHookFailed("\n".join([message, *trace])) from None
         if not (is_outage and app.start_failure):
             self._log(f"error: {message}; {'retrying' if is_outage else 'not ready'}")

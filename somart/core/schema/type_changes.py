@@ -194,7 +194,7 @@ class TypeChanges:
         after = {one.stored: one for one in new.fields}
         added = [one for one in new.fields if one.stored not in before]
         # A new field may be a removed one under another name.
-        can_drop = self._new.has.enforced_types and not added
+        can_drop = not added
         yield from _swaps("field", old.fields, new.fields)
         for was in old.fields:
             value = row if row is EVERY_VALUE else row.get(was.stored)

@@ -72,7 +72,7 @@ class ProgramSpec:
     modules: str = ""
     """The directory of the Python modules of a program that was compiled in memory."""
 
-    edition: str | None = "2028"
+    edition: str = "2028"
     storage: StorageFacts = field(default_factory=StorageFacts)
     exposure: Exposure = field(default_factory=Exposure)
     comments: Mapping[str, str] = field(default_factory=dict)

@@ -153,7 +153,7 @@ class HandlerContract:
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.typed_params = list(zip(self.params, self.types, strict=True))
         self.strict = bool(declared)
-        self.exact_json = self.strict and codecs.types.has.exact_formats
+        self.exact_json = bool(self.strict)
         """Whether a JSON body must have the shape that OpenAPI describes."""
         parts = (one for text in declared for one in codecs.types.reachable(parse_type(text)))
         self.has_decimals = any(isinstance(codecs.of(x.text).base, DecimalType) for x in parts)

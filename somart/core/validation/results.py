@@ -7,18 +7,15 @@ from functools import partial
 
 from ..context.call_context import CAUSE
 from ..errors import invalid_value, type_error
-from ..model.stored_types import RECORD_MARK
 from ..model.wire_form import BODY_LAYOUT, Layout, WireForm
-from ..values import Value, Variant
-from ..values.json_codec import looks_like_json
+from ..values import Value
 from ..values.markup import is_markup
 from ..values.media_types import is_json
 from ..values.response_marker import STATUS, STREAM, has_marker
 from ..values.row_source import converted_body
 from .constraints import unconstrained
-from .declared_types import OUT, RESULT, Direction, ListType, MapType, RecordType, Type
+from .declared_types import OUT, RESULT, Direction, Type
 from .mismatch import TypeMismatch
-from .sum_types import SumType
 
 BODY = "_body"
 
@@ -88,36 +85,3 @@ def with_wire_names(to_wire: WireForm, layout: Layout, result: Value) -> Value:
         rename = partial(to_wire.renamed, layout=result[BODY_LAYOUT])
         return {**result, BODY: converted_body(result[BODY], rename)}
     return with_body(result, lambda body: to_wire.renamed(body, layout))
-
-
-def pruned_body(kind: Type, body: Value) -> Value:
-    """Return a body without undeclared fields, for a program whose results may have other types.
-
-    Such programs also return `{error: …}`, other messages, and records as JSON text.
-    """
-    if type(body) is str and (parsed := looks_like_json(body)) is not body:
-        return body if (found := pruned_body(kind, parsed)) == parsed else found
-    record = kind.base
-    if isinstance(record, RecordType) and type(body) is dict:
-        is_whole = all(name in body for name in filter(record.needs, record.fields))
-        if body.keys().isdisjoint(record.fields) or (body.get("error") and not is_whole):
-            return body
-    return _pruned(kind, body)
-
-
-def _pruned(kind: Type, value: Value) -> Value:
-    kind = kind.base
-    if type(value) is list and isinstance(kind, ListType | RecordType):
-        return [_pruned(kind.item if isinstance(kind, ListType) else kind, one) for one in value]
-    if type(value) is dict and isinstance(kind, MapType):
-        return {key: _pruned(kind.item, item) for key, item in value.items()}
-    if type(value) is dict and isinstance(kind, RecordType):
-        fields = kind.fields
-        return {
-            key: _pruned(fields[key], item) if key in fields else item
-            for key, item in value.items()
-            if key in fields or (key == RECORD_MARK and item == kind.name)
-        }
-    if type(value) is Variant and isinstance(kind, SumType) and value.name in kind.payloads:
-        return value.with_payload(_pruned(kind.payloads[value.name], value.payload))
-    return value

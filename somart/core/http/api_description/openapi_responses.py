@@ -55,7 +55,7 @@ class ResponseDescriptions:
             for declared in authenticating_handlers(spec.exposure)
         ]
         self._takes_tokens = bool(self._authenticators or spec.manifest.bearer_tokens)
-        error = _error_schema(with_details=spec.has.client_responses)
+        error = _error_schema(with_details=True)
         self.schemas = {own_name(name): error for name in ("Error", "Unfit", "DefaultError")}
         self._message = own_reference("Error")
         self._custom: Content = []
@@ -151,7 +151,7 @@ class ResponseDescriptions:
     def _successes(self, info: HandlerInfo) -> dict[str, Content]:
         """Return the bodies of a handler's result and of its other 2xx responses, by status."""
         kind = _shaped(info.shape or info.returns, self._codecs)
-        is_enforced = self._codecs.types.has.enforced_types and kind.base.name not in ("Map", "Any")
+        is_enforced = kind.base.name not in ("Map", "Any")
         usual = [(JSON_TYPE, _result(kind, wraps_strings(info, self._codecs)))]
         if isinstance(kind, BytesType):
             usual = [(BINARY, BYTES)]
@@ -181,7 +181,7 @@ class ResponseDescriptions:
         """Yield the status, the source and the bodies of each of `info.responses`."""
         for made in info.responses:
             status, _, media = made.partition(" ")
-            if made == "302" and self._codecs.types.has.client_responses:
+            if made == "302":
                 yield status, RESPONSE, []
             elif made not in info.bodies and (media or status < "4"):
                 yield status, RESPONSE, [(media or JSON_TYPE, _schema_of(media))]
@@ -333,14 +333,13 @@ def _result(kind: Type, wraps: bool) -> Json:
 def _error_schema(with_details: bool) -> Json:
     """Return one schema for all statuses: clients get their union, and cannot narrow it."""
     parts = {"field": _TEXT, "got": _TEXT, "wanted": _TEXT}
-    if with_details:
-        parts["path"] = {
-            "type": "array",
-            "items": {"anyOf": [_TEXT, {"type": "integer"}]},
-            "description": "The names and indexes that lead to the value in the request",
-        }
-        parts["code"] = _TEXT | {"description": "What is wrong, such as `required` or `max_length`"}
-        parts["params"] = _ANY_MAP | {"description": "The values for a message, such as `limit`"}
+    parts["path"] = {
+        "type": "array",
+        "items": {"anyOf": [_TEXT, {"type": "integer"}]},
+        "description": "The names and indexes that lead to the value in the request",
+    }
+    parts["code"] = _TEXT | {"description": "What is wrong, such as `required` or `max_length`"}
+    parts["params"] = _ANY_MAP | {"description": "The values for a message, such as `limit`"}
     entry = {"type": "object", "properties": parts, "required": list(parts)}
     return {
         "type": "object",

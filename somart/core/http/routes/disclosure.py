@@ -29,8 +29,7 @@ class Disclosure:
     """
 
     def __init__(self, spec: ProgramSpec) -> None:
-        self._token = dashboard_token() if spec.exposure.dashboard_token else None
-        self._rewords = spec.has.client_responses
+        self._token = dashboard_token()
         self._is_built = spec.folder is not None
 
     def shows_dashboard(self, request: Request, local: bool) -> bool:
@@ -57,7 +56,7 @@ class Disclosure:
         status = error_status(error)
         if status >= 500 and error.value is None and not self.shows_errors(request, local):
             message = _FIXED_TEXTS.get(status, "internal server error")
-        elif self._rewords and (reworded := client_message(error)):
+        elif reworded := client_message(error):
             return {"error": reworded}  # the request's line in the log has the original
         elif (message := error.public_message) == str(error):
             return {}
@@ -67,7 +66,7 @@ class Disclosure:
 
     def socket_error(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
         """Return what `error_fields` does for a WebSocket client, which gets no status or value."""
-        if self._rewords and error.value is not None:
+        if error.value is not None:
             return {"error": reason_of(error)}
         return self.error_fields(error, request, local)
 

@@ -13,7 +13,7 @@ from ...model.stored_types import StoredTypes, parse_type
 from ...txn.outcomes.caught_failures import unless_failed
 from ...txn.transaction import CURRENT
 from ...validation.codecs import Codecs
-from ...validation.results import checked_result, pruned_body, with_body, with_wire_names
+from ...validation.results import checked_result, with_body, with_wire_names
 from ...values import Value, Variant
 from ...values.each_steps import Steps
 from ...values.markup import is_markup
@@ -26,7 +26,7 @@ _NO_CONTENT = 204
 def wraps_strings(info: HandlerInfo, codecs: Codecs) -> bool:
     """Return whether a String result is sent under `result` even if it contains JSON."""
     is_declared = not info.inferred and parse_type(info.returns).name == "String"
-    return codecs.types.has.exact_formats and info.route is not None and is_declared
+    return (info.route is not None) and is_declared
 
 
 def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
@@ -37,11 +37,7 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
         wrapped += (Variant,)
     if wraps_strings(info, codecs):
         wrapped += (str,)
-    is_object = (
-        codecs.types.has.enforced_types
-        and steps
-        and parse_type(info.returns).name in codecs.types.records
-    )
+    is_object = steps and (parse_type(info.returns).name in codecs.types.records)
     if codecs.types.wire:
         layout = info.layout or ("" if info.inferred else info.returns)
         steps.append(partial(with_wire_names, codecs.to_wire, layout))
@@ -53,23 +49,17 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
         made.startswith(("2", ANY_STATUS)) for made in info.responses
     ):
         steps.insert(0, unless_error_page)
-    if codecs.types.has.passed_failures:
-        steps.insert(0, unless_failed)  # before anything copies the result
+    steps.insert(0, unless_failed)  # before anything copies the result
     return _followed_by(method, steps, info.steps) if steps else method
 
 
 def _restrictions(info: HandlerInfo, codecs: Codecs) -> list[Convert]:
-    types, declared = codecs.types, parse_type(info.returns)
+    declared = parse_type(info.returns)
     if info.inferred or declared.name == "Any" or (info.route and info.route.status == _NO_CONTENT):
         return []
     kind = codecs.of(info.returns)
-    if types.has.enforced_types:
-        check = partial(checked_result, kind, info.name)
-        return [partial(_unless_exact, check) if info.proved_result else check]
-    conversions = [codecs.normalizer.of(declared)] if types.has_older_forms(declared) else []
-    if any(one.name in types.records for one in types.reachable(declared)):
-        conversions.append(partial(pruned_body, kind))
-    return [partial(with_body, convert=convert) for convert in conversions]
+    check = partial(checked_result, kind, info.name)
+    return [partial(_unless_exact, check) if info.proved_result else check]
 
 
 def _unless_exact(check: Convert, result: Value) -> Value:

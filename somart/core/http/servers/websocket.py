@@ -75,7 +75,7 @@ class SocketAccess:
     @property
     def _channels(self) -> tuple[str, ...] | None:
         """The channels that are chosen for this client, or None for all."""
-        if self._stream == () or (self._stream is None and not self._exposure.no_broadcast):
+        if self._stream == ():
             return None
         return (*self._exposure.socket_events, *(self._stream or ()))
 
@@ -100,7 +100,7 @@ class SocketAccess:
             return True
         if not event.channels.isdisjoint(self._exposure.socket_events):
             return True
-        may_have_others = self._stream is not None or not self._exposure.no_broadcast
+        may_have_others = self._stream is not None
         return may_have_others and await self._admits(event)
 
     async def admit(self) -> Caller:
@@ -189,7 +189,7 @@ class SocketAccess:
         except RateLimited as limited:
             return to_json({"error": limited.reason, "retry_after": limited.seconds})
         except ValidationError as invalid:
-            return validation_message(invalid, site.app.spec.has.client_responses)
+            return validation_message(invalid, True)
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
             location = site.errors.location(failure)

@@ -129,10 +129,9 @@ class RowEditor:
         return await self._run(write, is_preview=not is_confirmed)
 
     def _store(self, value: Value) -> None:
-        spec, view = self._app.spec, self._view
+        view = self._view
         self._stores_secrets = _has_secrets(view, Row(value))
-        if spec.has.checked_writes or spec.types.constraints_in(view.decl.declared.row):
-            value = view.slot.checked(self._key, value)
+        value = view.slot.checked(self._key, value)
         view.slot.set(self._key, value)
 
     async def delete(self, confirmed: Effects | None) -> Effects | Rejection:

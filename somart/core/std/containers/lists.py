@@ -8,7 +8,6 @@ from typing import Any
 
 from ...errors import type_error, undefined_function
 from ...model.row_fields import fields_of
-from ...validation.codecs import current_codecs
 from ...values.argument_checks import is_descending, list_argument, require_args
 from ...values.number_coercion import as_int
 from ...values.string_format import text
@@ -147,7 +146,7 @@ def _first_of(xs: list[Value]) -> list[Value]:
 
 def distinct_key(item: Value) -> str:
     """Return the text by which `distinct` compares. Since 2028 it ignores the order of fields."""
-    is_nested = type(item) in (dict, list, Variant) and current_codecs().types.has.plain_records
+    is_nested = type(item) in (dict, list, Variant)
     return text(_in_order(item) if is_nested else item)
 
 

@@ -64,8 +64,7 @@ def write_rows(
     codecs = current_codecs()
     maps = [_fields(name, n, row) for n, row in enumerate(rows, 1) if row is not None]
     maps = codecs.to_wire(maps)
-    if codecs.types.has.exact_formats or codecs.to_wire.is_needed:
-        maps = [{column: _readable(cell) for column, cell in row.items()} for row in maps]
+    maps = [{column: _readable(cell) for column, cell in row.items()} for row in maps]
     names = dict.fromkeys(column for row in maps for column in row)
     if header and (unknown := names.keys() - header):
         raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")

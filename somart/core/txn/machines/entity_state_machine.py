@@ -70,7 +70,7 @@ class Machine:
             return entity
         if not is_reserved_key(entity):
             return escaped(entity)
-        return locate(entity, not self.decl.any_id, partial(reader.get, self.table))
+        return locate(entity, False, partial(reader.get, self.table))
 
     def status(self, instance: Value) -> str:
         """Return an entity's current state, which is the initial state if it is unknown."""

@@ -93,7 +93,7 @@ def check_result(
     If `strict`, a failed request or response is one too, unless a callback returns it.
     """
     unless_failed(result)
-    if strict and job.stage == CALL:
+    if job.stage == CALL:
         _check_response(result, is_error)
 
 

@@ -104,8 +104,7 @@ def _latest(app: StorageHost, row: str) -> Iterator[_Latest]:
 
 def _rows_of(app: StorageHost, job: Job) -> list[str]:
     rows = [key_digest(job.unique)]
-    if app.spec.unique_per_handler:
-        rows.append(_handler_row(job))
+    rows.append(_handler_row(job))
     return rows
 
 
@@ -113,7 +112,7 @@ def is_key_taken(app: StorageHost, job: Job) -> bool:
     """Return whether a job that is waiting or running, in any cell, excludes this one."""
     rows = [latest for row in _rows_of(app, job) for latest in _latest(app, row)]
     pending = {_handler_row(one.job) for one in rows if one.job is not None and one.is_pending}
-    return _handler_row(job) in pending if app.spec.unique_per_handler else bool(pending)
+    return _handler_row(job) in pending
 
 
 def take_key(app: StorageHost, job: Job, outbox: TableHandle, job_key: Key) -> None:
