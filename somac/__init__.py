@@ -2,14 +2,10 @@
 
 import sys
 
-from somart.compat import AliasImporter
 from somart.core.base.version import VERSION
-
-from .compat import MOVED_MODULES
 
 __version__ = VERSION
 
-AliasImporter(__name__, MOVED_MODULES).install()
 
 # Under `python -m pdb -m somac`, this module is the only one that runs before the first prompt.
 if sys.orig_argv[1:3] == ["-m", "pdb"]:

@@ -7,12 +7,8 @@ single runtime module (such as the verifier) loads only that module.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from .compat import MOVED_MODULES, RENAMED_NAMES, AliasImporter
-
 if TYPE_CHECKING:
     from .api import *  # noqa: F403 (a list of all names stands there)
-
-AliasImporter(__name__, MOVED_MODULES).install()
 
 
 def __getattr__(name: str) -> object:
@@ -25,7 +21,7 @@ def __getattr__(name: str) -> object:
                 raise
     if name == "__all__" or not name.startswith("_"):
         api = import_module(f"{__name__}.api")
-        offered = {known: getattr(api, known) for known in (*api.__all__, *RENAMED_NAMES)}
+        offered = {known: getattr(api, known) for known in (*api.__all__,)}
         globals().update(offered, __all__=api.__all__)
         if name in globals():
             return globals()[name]

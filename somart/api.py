@@ -1,6 +1,5 @@
 """The public names of `somart`, for generated packages and Python programs."""
 
-from .compat import RENAMED_NAMES
 from .core import ops, std
 from .core.backends.sqlite.engine import StandaloneEngine
 from .core.base.data_files import read_constants
@@ -145,5 +144,3 @@ __all__ = [
     "unsupported",
     "wrong_arity",
 ]
-
-globals().update({old: globals()[new] for old, new in RENAMED_NAMES.items()})

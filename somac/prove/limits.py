@@ -6,10 +6,6 @@ NODES_PER_STEP = 20_000
 """The syntax nodes that one step may evaluate, including those of calls and unrolled loops."""
 UNROLLED_ITEMS = 12
 """The longest List literal that a loop or a query visits item by item."""
-TRACED_JOBS = 200
-"""The jobs and steps that the access table follows from one route."""
-REFERENCE_DEPTH = 2
-"""The rules in a chain of rows that refer to each other, which the access table assumes."""
 KEYS_PER_SUM = 8
 """The keys whose summands are stated one by one."""
 INSTANCES = 24

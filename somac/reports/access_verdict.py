@@ -16,7 +16,6 @@ from ..frontend.program import Program
 from ..frontend.source import Source, Span
 from ..input_files import access_path
 from ..manifest import Manifest
-from ..prove.budget import WorkBudget
 from ..resolve.access.policies import RowPolicy, policies_of
 from ..resolve.access.policy_gaps import bypassing_routes
 from ..resolve.access.rights import client_handlers
@@ -26,7 +25,7 @@ from ..verify.access_table import AccessTable, route_name, slot_names
 from ..verify.logic.model_cache import ModelCache
 from ..verify.results.findings import INCONCLUSIVE, PROVED, VIOLATED, Finding, VerdictKind
 from ..verify.results.report import VerifyReport
-from .access_labels import FIX, LOSS_FIX, WEAKER_CHECK, LabelComparison
+from .access_labels import FIX, LOSS_FIX
 
 if TYPE_CHECKING:
     from .policy_verdicts import ShownAccess
@@ -49,7 +48,6 @@ class AccessReview:
         self._path = access_path(program.source.path)
         self._title = f"no access beyond {self._path.name}"
         self._table: Table | None = None
-        self._labels: LabelComparison | None = None
         self._changes: list[Change] | None = None
         self._problem = ""
         try:
@@ -58,15 +56,13 @@ class AccessReview:
             self._problem = str(error)
             return
         if isinstance(recorded, AccessTable):
-            self._labels = LabelComparison(program, recorded, self._path.name)
+            self._problem = f"{self._path.name} has format 1: run `soma access --write`"
         else:
             self._table = recorded
 
     def decide(self, manifest: Manifest, cache: ModelCache | None, limit: float = math.inf) -> None:
         """Compare the program with its file. The `limit` is the budget for one with labels."""
-        if self._labels:
-            self._problem = self._labels.decide(manifest, cache, WorkBudget(limit))
-        elif self._table:
+        if self._table:
             current = table_of(self._program, manifest)
             self._changes = changes_since(self._table, current, self._program, manifest)
             self._table = current  # Whatever it adds is a failure.
@@ -75,8 +71,6 @@ class AccessReview:
 
     def accounts_for(self, access: ShownAccess) -> bool:
         """Return whether the table has a demonstrated access. If it is new, that is a failure."""
-        if self._labels:
-            return self._labels.accounts_for(access)
         if self._table is None:
             return False
         bypassing = [
@@ -96,7 +90,7 @@ class AccessReview:
 
     def routes_around(self, policy: RowPolicy) -> list[str]:
         """Return the routes that may exceed the policies for an operation of this one."""
-        routes = self._labels.routes_around(policy) if self._labels else None
+        routes = None
         return bypassing_routes(self._program, policy) if routes is None else routes
 
     # --- The verdict ------------------------------------------------------------------------------
@@ -105,8 +99,6 @@ class AccessReview:
         """Return the verdict and then further problems, or nothing if nothing was compared."""
         if self._problem:
             findings = [Finding("fail", self._problem, verdict=INCONCLUSIVE)]
-        elif self._labels:
-            findings = self._labels.findings(shown)
         else:
             findings = [] if self._changes is None else list(self._of_changes(self._changes, shown))
         if findings:
@@ -151,8 +143,6 @@ class AccessReview:
     @property
     def notes(self) -> list[str]:
         """What the user should know about the file, apart from its findings."""
-        if self._labels:
-            return [f"{self._path.name} {WEAKER_CHECK}"]
         if self._table is None and not self._problem and policies_of(self._program):
             return [_NO_FILE]
         return [change.sentence for change in self._changes or () if change.kind is Kind.EQUAL]

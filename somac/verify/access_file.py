@@ -10,21 +10,13 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator, Mapping
 
-from .access_table import AccessTable, Entry, Grant, Line
+from .access_table import AccessTable, Entry, Grant
 
 _KEY = re.compile(r"(?:(?P<route>.+) -> )?(?P<slot>\S+): (?P<operations>.+)")
 _GRANT = re.compile(r"(?P<who>[^()]+?)(?: \((?P<conditions>[^()]+)\))?")
-
-
-def line_text(line: Line) -> str:
-    route = f"{line.route} -> " if line.route else ""
-    key = f"{route}{line.slot}: {', '.join(line.operations)}"
-    grants = [str(grant) for grant in line.grants]
-    return f"{json.dumps(key, ensure_ascii=False)} = {json.dumps(grants, ensure_ascii=False)}"
 
 
 def labelled_table(document: Mapping[str, object]) -> AccessTable:

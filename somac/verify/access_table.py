@@ -14,21 +14,14 @@ from ..frontend.program import Program, bare_name, per_program, slots_of
 from ..frontend.source import Span
 from ..resolve.code.bodies import Body
 
-COPY_TO = "copy to "
-"""Begins the operation of a line about protected values that become public."""
-ACT_AS = "act as "
-"""Begins the operation of a line about who has a role in a tenant."""
-
 ANONYMOUS = "anonymous"
 """Includes all other classes, because anybody can log out."""
 USER = "user"
 OUTSIDER = "outsider"
 FOUNDER = "founder"
-MEMBER = "member"
 ANY_ROLE = "any role"
 NOT_ROLES = (ANONYMOUS, USER, OUTSIDER, FOUNDER)
 
-UNDECIDED = "undecided"
 NO_POLICY = "no policy"
 IS, OR = " is ", " or "
 """The words in a condition such as `if status is Live or Trial`."""

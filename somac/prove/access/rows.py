@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.declarations.foreign_keys import KEY, VALUE, fields_of
+from ...frontend.declarations.foreign_keys import fields_of
 from ...frontend.program import Program
 from ...manifest import Manifest
 from ...resolve.code.effects import effects_of
@@ -103,15 +103,6 @@ class AccessContext(Context):
         whole = visible_key(self.program, self.slot_of(table), table, key)
         position = path.partition("[")[2][:-1]
         return (whole.elements or ())[int(position)] if position else whole
-
-    def paths_of(self, table: Table) -> list[str]:
-        """Return the paths of a row's own fields, and then those of the parts of its key."""
-        declared = row_type(self.slot_of(table))
-        record = self.program.records.get(declared.name) if declared else None
-        paths = [field.name for field in record.fields] if record else [VALUE]
-        if table.kind == "slot":
-            paths += [f"{KEY}[{at}]" for at in range(len(table.components))] or [KEY]
-        return paths
 
 
 def any_access(context: AccessContext, table: Table, operation: str) -> tuple[Access, Term]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -12,7 +12,7 @@ from ...frontend.program import Program
 from ..code.bodies import Body
 from ..code.effects import Operation, effects_of
 from .policies import bypasses, restricting, slots_at
-from .rights import client_handlers, rights_of
+from .rights import rights_of
 
 _WRITES = {
     "set": ("insert", "update"),
@@ -38,15 +38,6 @@ def unchecked_operations(
         for slot, operation in _operations(program, use, id(use.body.root) in exempt_roots):
             if restricting(program, slot, writes=operation != READ):
                 yield slot, operation, use.node
-
-
-def routes_using(program: Program, operations: Collection[str]) -> Iterator[tuple[Body, n.Slot]]:
-    """Yield each route with the slots on which its code may perform one of some operations."""
-    effects, successors = effects_of(program), rights_of(program).successors
-    for route in client_handlers(program):
-        for use in effects.in_bodies(effects.graph.reachable([route], successors)):
-            uses = _operations(program, use, is_exempt=True)
-            yield from ((route, slot) for slot, operation in uses if operation in operations)
 
 
 def policy_operations(use: Operation) -> tuple[str, ...]:

@@ -161,7 +161,6 @@ from .queries import (
     text_search,
     text_search_async,
 )
-from .released_queries import joined, planned, planned_async, query
 from .row_streams import stream_csv, stream_jsonl
 from .streamed_files import (
     file_content,

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 from ...values import Value
 from ..transaction import Transaction, fetched
-from .slot import Keys, ReleasedMethods, Slot, Values
+from .slot import Keys, Slot, Values
 
 if TYPE_CHECKING:
     from ..machines.entity_state_machine import Machine
 
 
-class SharedSlot(ReleasedMethods):
+class SharedSlot:
     """A slot of a cell with `scale`. Operations need a running transaction."""
 
     def __init__(self, local: Slot) -> None:

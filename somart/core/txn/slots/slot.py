@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from functools import cached_property, partial, partialmethod
+from functools import cached_property, partial
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
@@ -43,7 +43,6 @@ from ..owner import Owner, ReferenceGuard, RowGuard, SlotSpec
 from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
-from .released_queries import released_index, released_query
 from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
@@ -62,18 +61,7 @@ Make = Callable[[Any, int, int], TableEntry]
 """Builds a table entry from a value, its write time and its expiry time."""
 
 
-class ReleasedMethods:
-    """The methods of slots that only the generated code of Soma 0.1 and 0.2 calls."""
-
-    among = partialmethod(released_query, "among")
-    containing = partialmethod(released_query, "containing")
-    counted = partialmethod(released_query, "counted")
-    first = partialmethod(released_query, "first")
-    first_keys = partialmethod(released_query, "first_keys")
-    keys_among = partialmethod(released_query, "keys_among")
-
-
-class Slot(ReleasedMethods):
+class Slot:
     """A slot of a cell, bound to its tables. Operations need a running transaction."""
 
     def __init__(self, decl: SlotSpec, cell: Owner) -> None:
@@ -148,7 +136,7 @@ class Slot(ReleasedMethods):
             self._translation, self.view = found, found.view
         self._machine = machine
         for spec in self._indexes:
-            self.declare(released_index(spec) if isinstance(spec, tuple) else parse_index(spec))
+            self.declare(parse_index(spec))
         self.unique = [
             UniqueFields(self.name, fields, [*self.indexes.values()], self.declare, self.read)
             for fields in self._unique_fields

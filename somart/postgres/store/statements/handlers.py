@@ -12,7 +12,6 @@ from ....core.base import limits
 from ....core.context.call_context import CallerIdentity
 from ....core.errors import SomaError
 from ....core.model import read_plan as r
-from ....core.model.released_plans import released_terms
 from ....core.storage.index_ranges import IndexUnusable
 from ....core.storage.interface import RunPlan
 from ....core.txn.host import Host
@@ -79,7 +78,7 @@ class PlannedHandler:
         self, app: Any, grows: bool, plan: Callable[[], r.Terms] | str, builtins: Mapping[str, Any]
     ) -> None:
         self.grows = grows
-        self.terms = released_terms(plan) if isinstance(plan, str) else plan()
+        self.terms = plan()
         self.given = GivenTerms(self.terms, builtins, lambda name: app.settings.read(name))
         self.variants: dict[tuple[int, ...], Variant | None] = {}
         has_ranges = any(term.op in (r.QUERY, r.SIZE) for term in self.terms)
