@@ -102,9 +102,6 @@ def options(
     version: Annotated[
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
     ] = False,
-    stdlib: Annotated[
-        str, typer.Option(help="Ignored: the properties are built in.", hidden=True)
-    ] = "",
 ) -> None:
     """Check, test, verify, serve and build Soma programs."""
 
@@ -117,9 +114,6 @@ def run(
         typer.Argument(help="Arguments; negative ones after --.", autocompletion=handlers),
     ] = None,
     signal: Annotated[str | None, typer.Option(help="The handler to call.")] = None,
-    record: Annotated[
-        bool, typer.Option("--record", help="Record the call for `soma replay`.")
-    ] = False,
     fresh: Annotated[
         bool, typer.Option("--fresh", help="Archive the stored data and start empty.")
     ] = False,
@@ -132,7 +126,6 @@ def run(
         typer.Option(metavar="URL", help="Use this PostgreSQL database; repeat for each shard."),
     ] = None,
     key_file: KeyFile = None,
-    jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
     """Call a handler and print its result."""
     from .run_commands.run import Database, run_program
@@ -145,24 +138,7 @@ def run(
         caller = stated_user(user, role, claims, anonymous)
     store = Database(database, key_file) if database else None
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
-    _done(run_program(program, words, signal, record, fresh, caller, store))
-
-
-@app.command(hidden=True)
-def replay(
-    file: File = None,
-    log: Annotated[
-        str | None,
-        typer.Option(metavar="LOG", help="The recording (default: FILE with the suffix .somalog)."),
-    ] = None,
-    at: Annotated[
-        int | None, typer.Option(metavar="MS", help="Stop at this Unix time in milliseconds.")
-    ] = None,
-) -> None:
-    """Replay recorded calls on empty memory and compare the results."""
-    from .run_commands.replay import replay_log
-
-    _done(replay_log(program_path(file), log, at))
+    _done(run_program(program, words, signal, False, fresh, caller, store))
 
 
 @app.command()
@@ -215,14 +191,6 @@ def fmt(
     from .source_commands.fmt import format_paths
 
     _done(format_paths(paths or ["."], check))
-
-
-@app.command(hidden=True)
-def lint(file: File = None, json: Json = False) -> None:
-    """Report style problems and likely mistakes."""
-    from .source_commands.lint import lint_program
-
-    _done(lint_program(program_path(file), json))
 
 
 @app.command()
@@ -414,38 +382,6 @@ def parse(files: Files = None) -> None:
     _done(parse_files(program_paths(files)))
 
 
-@app.command(hidden=True)
-def ast(file: File = None) -> None:
-    """Print the syntax tree."""
-    from .source_commands.inspect_commands import show_tree
-
-    _done(show_tree(program_path(file)))
-
-
-@app.command(hidden=True)
-def tokens(file: File = None) -> None:
-    """Print the tokens."""
-    from .source_commands.inspect_commands import show_tokens
-
-    _done(show_tokens(program_path(file)))
-
-
-@app.command(hidden=True)
-def describe(file: File = None) -> None:
-    """Print cells, handlers, slots and state machines as JSON."""
-    from .source_commands.inspect_commands import show_description
-
-    _done(show_description(program_path(file)))
-
-
-@app.command(hidden=True)
-def props() -> None:
-    """List the memory properties and their rules."""
-    from .source_commands.inspect_commands import show_properties
-
-    _done(show_properties())
-
-
 @app.command()
 def explain(
     code: Annotated[
@@ -474,14 +410,6 @@ def language() -> None:
     from .source_commands.doc import print_language
 
     _done(print_language())
-
-
-@app.command(hidden=True)
-def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
-    """Create soma.toml and main.cell."""
-    from .source_commands.new import init_project
-
-    _done(init_project(name))
 
 
 @app.command()

@@ -275,10 +275,6 @@ class ProgramTypes:
             return "either"  # which gives the size of a file in bytes
         return "either" if may_have_any_field(owner) else "property"
 
-    def is_used_untested(self, lookup: n.Node) -> bool:
-        """Return whether the `()` of a failed lookup may reach a use that needs a value."""
-        return id(lookup) in self._untested
-
     def _callback(self, job: Body, callback: Body | None, outcome: Type) -> Iterator[Mismatch]:
         """Check that a callback accepts the job's arguments, followed by its `outcome`."""
         if job.handler is None or callback is None or callback.handler is None:

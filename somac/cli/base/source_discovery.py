@@ -114,8 +114,3 @@ def entry_of(folder: Path) -> str:
         print_error(f"no FILE given and '{path}' does not exist: pass a file, or fix {key}")
         raise CliUsageError
     return str(path)
-
-
-def log_path_of(program: str) -> Path:
-    """Return the file in which `run --record` logs the calls of a program."""
-    return Path(program).with_suffix(".somalog")
