@@ -194,8 +194,7 @@ def _running_program(
     order = {name: at for at, name in enumerate(request["cells"])}
     cells = [cell for module in parsed for cell in module.cells]
     cells.sort(key=lambda cell: order.get(cell.name, len(order)))
-    protocols = tuple(protocol for module in parsed for protocol in module.protocols)
-    program = Program(sources[0], sources, tuple(cells), protocols, request["edition"])
+    program = Program(sources[0], sources, tuple(cells), (), request["edition"])
     return replace(program, imports=imports, type_constant=type_constant), parsed, handler
 
 

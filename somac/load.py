@@ -164,7 +164,7 @@ class _Loader:
             main,
             tuple(self.roots),
             tuple(c for m in modules for c in m.cells),
-            tuple(p for m in modules for p in m.protocols),
+            (),
             self.edition,
             tuple(modules),
             imports,

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ..check.contracts.face_contracts import KINDS_OF_AGENT
 from ..check.names.duplicate_declarations import signatures
 from ..check.types.declared_types import misspellings
 from ..frontend import nodes as n
@@ -57,7 +56,7 @@ def _misspelt_types(program: Program) -> Iterator[Fix]:
 
 
 def _missing_handlers(cell: n.Cell) -> Iterator[Fix]:
-    kinds = KINDS_OF_AGENT if cell.kind == "agent" else ("signal",)
+    kinds = ("signal",)
     known = set(handlers_of(cell))
     layout = CellLayout(cell)
     for declared in signatures(cell, *kinds):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import cached_property
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -69,7 +69,7 @@ class CheckContext(Frozen):
 
     @cached_property
     def checkers(self) -> tuple[n.Cell, ...]:
-        return tuple(c for c in self.program.cells if c.kind == "checker")
+        return ()
 
     @cached_property
     def handler_names(self) -> frozenset[str]:
@@ -128,21 +128,6 @@ def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix:
     if is_error:
         return error(code, "other", message, node, fix)
     return warning(f"W{code[1:]}", message, node, fix)
-
-
-def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> Diagnostic:
-    """Return a `✓ …` or `≈ …` note, which is not counted in the summary."""
-    fix = "no action is needed"
-    return Diagnostic(
-        code,
-        Severity.NOTE,
-        message,
-        node.site,
-        fix=fix,
-        notes=tuple(notes),
-        counted=False,
-        has_own_label=True,
-    )
 
 
 def advice(code: str, message: str, node: n.Node, fix: str, hint: str | None = None) -> Diagnostic:

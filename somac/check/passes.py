@@ -15,10 +15,8 @@ from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
-from .contracts.memory_budget import check_budget, check_program_budget
-from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
-from .contracts.promise_checks import check_checkers, check_custom, check_promises
+from .contracts.promise_checks import check_promises
 from .contracts.settings import check_settings
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
@@ -52,7 +50,7 @@ from .storage.former_names import check_former_names
 from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
 from .storage.query_costs import check_queries
-from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
+from .storage.scale import check_program_scale, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.streamed_files import check_streamed_files
 from .storage.unique_constraints import check_unique
@@ -100,20 +98,14 @@ CELL_PASSES: tuple[CellPass, ...] = (
     check_annotations,
     check_children,
     check_determinism,
-    check_cost,
-    check_models,
     check_faces,
     check_promises,
-    check_custom,
     check_scale,
-    check_agent,
-    check_budget,
 )
 
 PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_verify_config,
     check_definitions,
-    check_checkers,
     check_types,
     check_constraints,
     check_former_names,
@@ -126,7 +118,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_workflows,
     check_single_shard,
     check_program_scale,
-    check_program_budget,
     check_unshared_cells,
     check_id_uses,
     check_streamed_files,

@@ -80,13 +80,11 @@ class _RoleAssigner:
             n.Cell: self.cell,
             n.Handler: self.generic,
             n.Alias: self.generic,
-            n.Protocol: self.protocol,
             n.Memory: self.memory,
             n.Machine: self.machine,
             n.Transition: self.transition,
             n.Face: self.section,
             n.Interior: self.section,
-            n.Runtime: self.section,
             n.Rules: self.rules,
             n.DataRule: self.data_rule,
             n.Policy: self.data_rule,
@@ -100,14 +98,11 @@ class _RoleAssigner:
             n.Step: self.step,
             n.Undo: self.construct,
             n.Scale: self.row,
-            n.Cost: self.cost,
             n.Variants: self.row,
-            n.Given: self.given,
             n.Every: self.every,
             n.PropertyTest: self.property_test,
             n.Assert: self.head,
             n.Promise: self.head,
-            n.NameRule: self.head,
         }
 
     def module(self, module: n.Module) -> None:

@@ -80,5 +80,5 @@ def _entry(block: str) -> BuiltinDoc:
 
 def documented() -> Iterator[Builtin]:
     """Yield the builtins that need an entry, in catalog order."""
-    yield from (builtin for builtin in BUILTINS.values() if builtin.supported)
+    yield from (builtin for builtin in BUILTINS.values())
     yield from (builtin for builtin in NATIVE.values() if builtin.name not in BUILTINS)

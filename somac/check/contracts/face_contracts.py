@@ -12,13 +12,11 @@ from ...frontend.syntax.printer import params_text, type_text
 from ..context import CheckContext, error, warning
 from ..names.duplicate_declarations import signatures
 
-KINDS_OF_AGENT = ("signal", "await", "tool")
-
 
 def check_faces(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Report missing handlers, mismatched parameter counts and unhandled awaits."""
     handlers = handlers_of(cell)
-    kinds = KINDS_OF_AGENT if cell.kind == "agent" else ("signal", "await")
+    kinds = ("signal", "await")
     for declared in signatures(cell, *kinds):
         handler = handlers.get(declared.name)
         if declared.kind == "await":

@@ -25,11 +25,7 @@ def _every_slot(name: str) -> Callable[[n.Cell], bool]:
 def _has_auth(cell: n.Cell) -> bool:
     if any(access_of(handler) is not None for handler in handlers_of(cell).values()):
         return True
-    return any(
-        isinstance(d, n.Given) and d.name in ("auth", "token")
-        for face in sections(cell, n.Face)
-        for d in face.declarations
-    )
+    return any(False for face in sections(cell, n.Face) for d in face.declarations)
 
 
 CHECKER_PREDICATES: dict[str, Callable[[n.Cell], bool]] = {
@@ -110,70 +106,3 @@ def _untested(what: str, node: n.Node, word: str) -> Diagnostic:
 
 def _names(value: n.Node) -> set[str]:
     return {node.name for node in walk(value) if isinstance(node, n.Name)}
-
-
-def check_checkers(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report `cell checker` requirements that have no effect: unknown names and expressions."""
-    for checker in context.checkers:
-        for prop in _requirements(checker):
-            what = f"the requirement of checker '{checker.name}'"
-            constraint = prop.constraint
-            named = _negated(constraint) or constraint
-            if not isinstance(named, n.Name):
-                yield _untested(what, prop, "require")
-            elif named.name not in CHECKER_PREDICATES:
-                what = f"'{named.name}', {what},"
-                yield _unknown(named.name, what, CHECKER_PREDICATES, prop)
-
-
-def _requirements(checker: n.Cell) -> Iterator[n.Require]:
-    for section in sections(checker, n.Rules):
-        for rule in section.rules:
-            if isinstance(rule, n.CheckRule):
-                yield from (s for s in rule.body.statements if isinstance(s, n.Require))
-
-
-def check_custom(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Apply the rules of every `cell checker` to `cell`."""
-    for checker in context.checkers:
-        text = _first_promise(checker)
-        for prop in _requirements(checker):
-            if not _passes(cell, prop.constraint):
-                yield _failed(cell, checker, prop, text)
-
-
-def _passes(cell: n.Cell, constraint: n.Node) -> bool:
-    """Return whether `cell` meets a constraint. Unknown predicates pass."""
-    if isinstance(constraint, n.Name):
-        predicate = CHECKER_PREDICATES.get(constraint.name)
-        return predicate is None or predicate(cell)
-    operand = _negated(constraint)
-    if isinstance(operand, n.Name):
-        predicate = CHECKER_PREDICATES.get(operand.name)
-        return predicate is None or not predicate(cell)
-    return True
-
-
-def _negated(constraint: n.Node) -> n.Node | None:
-    if isinstance(constraint, n.Not):
-        return constraint.operand
-    if isinstance(constraint, n.Unary) and constraint.op == "!":
-        return constraint.operand
-    return None
-
-
-def _failed(cell: n.Cell, checker: n.Cell, rule: n.Require, text: str | None) -> Diagnostic:
-    reason = f" ({text})" if text is not None else ""
-    what = f"checker '{checker.name}' failed: cell '{cell.name}' failed check '{rule.otherwise}'"
-    named = rule.constraint.name if isinstance(rule.constraint, n.Name) else None
-    remedy = REMEDIES.get(named or "", f"satisfy the check '{rule.otherwise}'")
-    return error("E150", "other", what + reason, cell, f"in cell '{cell.name}' {remedy}")
-
-
-def _first_promise(cell: n.Cell) -> str | None:
-    """Return the first descriptive promise in a cell's faces, or None."""
-    for face in sections(cell, n.Face):
-        for declaration in face.declarations:
-            if isinstance(declaration, n.Promise) and isinstance(declaration.value, n.Str):
-                return declaration.value.value
-    return None

@@ -13,9 +13,8 @@ from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import expr_text
 from ...resolve.annotations.routes import served_cell
-from ...resolve.code.bodies import Body, handler_body
+from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import duplicate_handlers
 from ..names.name_errors import inside_try
@@ -36,7 +35,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     families: set[str] = set()
     for body in context.bodies:
         nodes = context.nodes(body.root)
-        yield from _families(context, body, families)
         if body.kind == "invariant" and _never_false(body.root):
             yield advice(
                 "A307",
@@ -76,23 +74,6 @@ def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
         for body in context.bodies
         for call in calls(context.resolution.nodes(body))
     )
-
-
-def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:
-    for node in calls(context.resolution.nodes(body)):
-        target = context.resolution.call(body, node)
-        info = target.builtin if isinstance(target, BuiltinCall) else None
-        if info is None or info.supported:
-            continue
-        if node.name not in families:
-            families.add(node.name)
-            yield advice(
-                "A305",
-                f"'{node.name}' belongs to the family of {info.family}, which are not part of"
-                " Soma: calling it fails at run time",
-                node,
-                f"remove `{node.name}`, or catch the error: `try {{ {node.name}(…) }}`",
-            )
 
 
 def _never_false(root: n.Node) -> bool:

@@ -286,9 +286,7 @@ class NameChecker:
 
     def _related_builtins(self, name: str) -> set[str]:
         """Return the builtins that are worth suggesting in place of an undefined function."""
-        related = {
-            known for known, row in BUILTINS.items() if row.supported and is_related(name, known)
-        }
+        related = {known for known, row in BUILTINS.items() if (is_related(name, known))}
         from ...reference.entries import entries  # only an error needs the documentation
 
         related -= {known for known, entry in entries().items() if entry.is_deprecated}

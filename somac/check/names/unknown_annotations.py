@@ -35,7 +35,6 @@ from ...resolve.annotations.access_control import (
     names_of,
 )
 from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
-from ...resolve.annotations.slot_properties import PropertyTable
 from ..context import CheckContext, advice, error, warning
 from ..contracts.identity_handlers import identity_errors
 from ..storage.slot_properties import misspelt_property, wrong_value
@@ -206,18 +205,4 @@ def _unknown_senders(handler: n.Handler, context: CheckContext) -> Iterator[Diag
 
 def check_definitions(context: CheckContext) -> Iterator[Diagnostic]:
     """Report misspelled property names in `cell property` and `cell backend` rules."""
-    table = context.properties
-    for cell in context.program.all_cells:
-        for section in sections(cell, n.Rules):
-            for rule in section.rules:
-                if isinstance(rule, n.NameRule):
-                    yield from _rule(cell, rule, table)
-
-
-def _rule(cell: n.Cell, rule: n.NameRule, table: PropertyTable) -> Iterator[Diagnostic]:
-    if rule.kind == "mutex_group":
-        return
-    for name in rule.names:
-        near = None if name in table.by_name else misspelt(name, table.by_name)
-        if near is not None:
-            yield misspelt_property(name, near, f"cell '{cell.name}'", rule)
+    return ()

@@ -8,7 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.declarations.program_scale import inherits_scale
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import sections, slots_of
+from ...frontend.program import slots_of
 from ...resolve.annotations.scale_settings import (
     SINGLE_SHARD,
     consistency_of,
@@ -158,15 +158,3 @@ def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
                 "start all its keys with the same value, add its slots to `shard` or make them"
                 " `[reference]`, or remove `single_shard`",
             )
-
-
-def check_agent(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Warn about an agent cell that has no state machine for `verify` to check."""
-    if cell.kind == "agent" and not sections(cell, n.Machine):
-        yield warning(
-            "W170",
-            f"agent cell '{cell.name}' has no state machine"
-            " — add a state section for verified behavior",
-            cell,
-            f"add `state {cell.name.lower()} {{ initial: … }}` to agent cell '{cell.name}'",
-        )

@@ -129,7 +129,7 @@ def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
         return False
     for call in calls(nodes):
         target = context.resolution.call(body, call)
-        is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
+        is_builtin = isinstance(target, BuiltinCall)
         if has_trait(call.name, "validates") or not (is_builtin or isinstance(target, VariantCall)):
             return False
     if isinstance(value, n.Call) and value.name == "shuffle":  # it works in place in Python

@@ -75,7 +75,7 @@ class InteractiveSession:
         program = load_text("\n".join(self.cells.values()), "repl").program
         cells = () if program is None else program.live
         own = [name for cell in cells for name in (*handlers_of(cell), *slots_of(cell))]
-        return sorted({*self.variables, *own, *(b.name for b in BUILTINS.values() if b.supported)})
+        return sorted({*self.variables, *own, *(b.name for b in BUILTINS.values())})
 
     def _command(self, command: str, rest: str = "") -> None:
         if command == ":load" and rest:

@@ -359,11 +359,10 @@ class CellLowering:
         return {**found, **({"shards": shards} if shards[1:] else {})}
 
     def _runtime_entries(self) -> list[RuntimeEntry] | None:
-        runtimes = sections(self.cell, n.Runtime)
         bare = any(not section.cells for section in sections(self.cell, n.Interior))
-        if not runtimes and not bare:  # an interior without cells also makes `run` print the state
+        if not bare:  # an interior without cells also makes `run` print the state
             return None
-        return [entry for s in runtimes for node in s.entries if (entry := _runtime_entry(node))]
+        return []
 
     def _slots(self) -> Iterator[Slot]:
         declared = [slot for memory in sections(self.cell, n.Memory) for slot in memory.slots]
@@ -709,17 +708,6 @@ def _property(node: n.Property) -> Property:
     if has_retention(node):
         return node.name, value_of(node.args[0]), MILLISECONDS
     return (node.name, *map(value_of, node.args))
-
-
-def _runtime_entry(node: n.Node) -> RuntimeEntry | None:
-    if isinstance(node, n.Emit):
-        args = [value_of(arg) for arg in node.args]
-        return RuntimeEntry("RuntimeEmit", (node.name, args) if args else (node.name,))
-    if isinstance(node, n.Connect):
-        return RuntimeEntry("RuntimeConnect", (node.cell, node.signal, node.target))
-    if isinstance(node, n.Start):
-        return RuntimeEntry("RuntimeStart", (node.cell,))
-    return None
 
 
 def _assertion_text(node: n.Node) -> str:

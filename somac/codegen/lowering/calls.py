@@ -32,9 +32,6 @@ def call(lowering: Lowering, node: n.Call) -> PyExpr:
     name, args, piped = node.name, node.args, node.piped
     target = lowering.routines.call(lowering.routine, node)
     if isinstance(target, BuiltinCall):
-        if not target.builtin.supported:
-            error = f"unsupported({string(name)}, {string(target.builtin.family)})"
-            return lowering.after(lowering.operands(args), lowering.fail(error))
         if target.builtin.convention == "run":
             return run_operation(lowering, node)
         if name == "next_id" and lowering.is_in_migration_file:

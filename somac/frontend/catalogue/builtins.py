@@ -28,9 +28,6 @@ from .builtin_table import (
 )
 from .builtin_traits import Trait
 
-MODEL_CALLS = "model calls"
-LINEAR_ALGEBRA = "linear algebra and risk functions"
-
 
 class Effect(Flag):
     """What an operation does besides computing its result. See `somac.resolve.code.effects`."""
@@ -201,15 +198,6 @@ _TRAITS: dict[str, Trait] = {trait: trait for trait in get_args(Trait)}
 _CONTINUED_SIGNATURE = re.compile(r",\n +")
 _ENTRY = re.compile(r"(?:\w.*\n)+ .*")
 
-_MODEL = """
-    think, think_json, tokens_used, tokens_remaining, set_budget, approve, trace, clear_trace,
-    clear_context, remember, recall"""
-
-_MATRICES = """
-    mat, rows, cols, zeros, ones, diag, eye, matrix, to_sampled, drop_sampled, sample_row,
-    importance_sample_rows, svd_lowrank, regress_sgd, clean_covariance, quantile, var_historical,
-    expected_shortfall_historical, var_gaussian, impact_sqrt"""
-
 
 def _entries(table: str) -> Iterable[tuple[str, int, str]]:
     for entry in table.split(","):
@@ -279,9 +267,6 @@ def _parse_table(table: str) -> Iterable[Builtin]:
 
 def _catalogue() -> Iterable[Builtin]:
     yield from _parse_table(ROWS)
-    for family, table in ((MODEL_CALLS, _MODEL), (LINEAR_ALGEBRA, _MATRICES)):
-        for name, _, _ in _entries(table):
-            yield Builtin(name, family=family, supported=False)
 
 
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
@@ -378,9 +363,7 @@ def builtins_marked(trait: Trait) -> frozenset[str]:
 
 PROGRESS = builtins_with(Effect.STREAM)
 RESPONSE_BUILDERS = frozenset(
-    name
-    for name, builtin in BUILTINS.items()
-    if builtin.supported and builtin.signatures[0].result == "Response"
+    name for name, builtin in BUILTINS.items() if (builtin.signatures[0].result == "Response")
 )
 
 

@@ -18,7 +18,7 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
     """Return whether a call without a lambda goes to a handler of the same name, if any."""
     if builtin.rare:
         return builtin.name not in _contested_names(program)
-    return builtin.late or builtin.lambda_only or not builtin.supported
+    return bool((builtin.late) or (builtin.lambda_only))
 
 
 @per_program

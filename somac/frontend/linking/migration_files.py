@@ -117,7 +117,7 @@ def _misplaced(file: n.Module, program: Program) -> Iterator[Diagnostic]:
         fix = "declare that cell again, even if it is empty"
         yield _error(f"no cell is stored as '{migration.cell}'", migration, fix)
     cells = (cell for cell in file.cells if cell.kind != "type")
-    items = (*file.uses, *cells, *file.protocols, *file.tests, *file.settings, *file.scales)
+    items = (*file.uses, *cells, *file.tests, *file.settings, *file.scales)
     for item in (*items, *others):
         message = "a migration file has one migration, and only its types and constants"
         yield _error(message, item, "move this into another file")

@@ -64,7 +64,7 @@ def parse(
     module = n.Module(
         tuple(uses),
         tuple(i for i in items if isinstance(i, n.Cell)),
-        tuple(i for i in items if isinstance(i, n.Protocol)),
+        (),
         tuple(i for i in items if isinstance(i, n.Const)),
         tuple(i for i in items if isinstance(i, n.Test)),
         tuple(i for i in items if isinstance(i, n.Setting)),

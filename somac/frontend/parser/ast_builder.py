@@ -343,9 +343,6 @@ class AstBuilder:
         kind, *rest = tree.kids
         return self._signature(word(kind), rest, tree)
 
-    def visit_tool(self, tree: ParseTree) -> n.Signature:
-        return self._signature("tool", tree.kids, tree)
-
     def _signature(self, kind: str, parts: list[ParseTree], tree: ParseTree) -> n.Signature:
         name, *rest = parts
         found = {t.name: t for t in rest}
@@ -358,14 +355,6 @@ class AstBuilder:
             self.plain_string(found["string"]) if "string" in found else None,
             span=self.span(tree),
         )
-
-    def visit_capability(self, tree: ParseTree) -> tuple[str, tuple[str, ...]]:
-        name, *texts = tree.kids
-        return word(name), tuple(self.plain_string(t) for t in texts)
-
-    def visit_given(self, tree: ParseTree) -> n.Given:
-        name, type_, *constraints = tree.kids
-        return n.Given(word(name), self.build(type_), self.all(constraints), span=self.span(tree))
 
     def visit_promise(self, tree: ParseTree) -> n.Promise:
         value = tree.kids[0]
@@ -498,14 +487,6 @@ class AstBuilder:
             result = word(shown)
         return n.ScaleEntry(word(key), result, tuple(map(word, others)), span=self.span(tree))
 
-    def visit_cost(self, tree: ParseTree) -> n.Cost:
-        return n.Cost(self.all(tree.kids), span=self.span(tree))
-
-    def visit_cost_entry(self, tree: ParseTree) -> tuple[str, int | float]:
-        key, value = tree.kids
-        built = self.build(value)
-        return word(key), built.milliseconds if isinstance(built, n.Duration) else built.value
-
     def visit_variants(self, tree: ParseTree) -> n.Variants:
         return n.Variants(self.all(tree.kids), span=self.span(tree))
 
@@ -530,16 +511,6 @@ class AstBuilder:
 
     def visit_interior(self, tree: ParseTree) -> n.Interior:
         return n.Interior(self.all(tree.kids), span=self.span(tree))
-
-    def visit_runtime(self, tree: ParseTree) -> n.Runtime:
-        return n.Runtime(self.all(tree.kids), span=self.span(tree))
-
-    def visit_connect(self, tree: ParseTree) -> n.Connect:
-        cell, signal, target = (word(t) for t in tree.kids)
-        return n.Connect(cell, signal, target, span=self.span(tree))
-
-    def visit_start(self, tree: ParseTree) -> n.Start:
-        return n.Start(word(tree.kids[0]), span=self.span(tree))
 
     # --- rules and tests ---
 
@@ -661,19 +632,6 @@ class AstBuilder:
         props = self.build(properties[0]) if properties else ()
         return n.Drop(word(name), props, span=self.span(tree))
 
-    def visit_name_rule(self, tree: ParseTree) -> n.NameRule:
-        kind, *names = (word(t) for t in tree.kids)
-        return n.NameRule(kind, tuple(names), span=self.span(tree))
-
-    def visit_mutex_rule(self, tree: ParseTree) -> n.NameRule:
-        return n.NameRule("mutex_group", (word(tree.kids[0]),), span=self.span(tree))
-
-    def visit_check_rule(self, tree: ParseTree) -> n.CheckRule:
-        return n.CheckRule(self.only(tree), span=self.span(tree))
-
-    def visit_native_rule(self, tree: ParseTree) -> n.NativeRule:
-        return n.NativeRule(self.plain_string(tree.kids[0]), span=self.span(tree))
-
     def visit_assertion(self, tree: ParseTree) -> n.Assert:
         return n.Assert(self.only(tree), span=self.span(tree))
 
@@ -720,22 +678,6 @@ class AstBuilder:
         )
 
     # --- protocols ---
-
-    def visit_protocol(self, tree: ParseTree) -> n.Protocol:
-        name, *entries = tree.kids
-        roles: list[tuple[str, str]] = []
-        messages: list[n.Message] = []
-        for entry in entries:
-            if entry.name == "roles":
-                roles += ((word(a), word(b)) for a, b in (pair.kids for pair in entry.kids))
-            else:
-                messages.append(self.build(entry))
-        return n.Protocol(word(name), tuple(roles), tuple(messages), span=self.span(tree))
-
-    def visit_message(self, tree: ParseTree) -> n.Message:
-        sender, receiver, name, *args = tree.kids
-        names = tuple(word(arg.kids[0]) for arg in args)
-        return n.Message(word(sender), word(receiver), word(name), names, span=self.span(tree))
 
     # --- statements and constraints ---
 

@@ -30,7 +30,7 @@ from ..smt import terms as t
 from . import assumptions
 from .callers import caller_of, job_caller, request_to
 from .declared_types import argument, within_bounds
-from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
+from .execution import Checkpoint, Execution, Obligation, Progress, Unmodelled, gap_of
 from .failures import FallibleInterpreter, WorkflowExecution
 from .functions import is_time
 from .input_checks import passes_checks
@@ -257,8 +257,6 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
         for workflow in context.program.workflows_of(cell).values():
             if abort := context.resolution.own_handler(cell, workflow.handlers["abort"]):
                 yield Step(abort.name, partial(_call, abort, True), abort)  # by an operator
-        for section in sections(cell, n.Runtime):
-            yield Step("runtime", partial(_anything, section))
 
 
 def _is_public(handler: n.Handler) -> bool:
@@ -313,11 +311,6 @@ def _timer(body: Body, code: Interpreter) -> list[Value]:
             code.run.assume(t.or_(*(t.eq(state, t.string(timer.state)) for state in states)))
     code.call(body, args, body.root)
     return args
-
-
-def _anything(section: n.Node, code: Interpreter) -> list[Value]:
-    code.run.write_anything(code.context.tables, Gap("a `runtime` section", section.span))
-    return []
 
 
 def job_steps(context: Context, with_attempts: bool = False) -> Iterator[Step]:

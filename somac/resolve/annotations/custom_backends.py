@@ -17,19 +17,12 @@ class DeclaredBackends:
     def __init__(self, program: Program) -> None:
         self._on_disk: list[frozenset[str]] = []
         self._in_memory: list[frozenset[str]] = list(IN_MEMORY)
-        for cell in program.cells:
-            if cell.kind == "backend":
-                self._add(cell)
 
     def _add(self, cell: n.Cell) -> None:
         rules = [rule for section in sections(cell, n.Rules) for rule in section.rules]
-        natives = {rule.text for rule in rules if isinstance(rule, n.NativeRule)}
+        natives = {rule.text for rule in rules if False}
         target = self._on_disk if natives & ON_DISK else self._in_memory
-        target += [
-            frozenset(rule.names)
-            for rule in rules
-            if isinstance(rule, n.NameRule) and rule.kind == "matches"
-        ]
+        target += []
 
     def is_persistent(self, names: Collection[str]) -> bool:
         """Return whether a declared backend stores a slot with the properties `names` on disk.

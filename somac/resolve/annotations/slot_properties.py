@@ -7,9 +7,8 @@ from dataclasses import field
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
-from ...frontend.program import Program, per_program, sections
+from ...frontend.program import Program, per_program
 
 PUBLIC, UNIQUE, INDEXED = "public", "unique", "indexed"
 REFERENCE = "reference"
@@ -85,9 +84,6 @@ class PropertyTable(Frozen):
 def property_table(program: Program) -> PropertyTable:
     """Return the built-in properties, extended or overridden by each `cell property`."""
     table = {info.name: info for info in (*BUILT_IN, *ADDED)}
-    for cell in program.all_cells:
-        if cell.kind == "property":
-            table[cell.name] = _defined(cell)
     return PropertyTable(table)
 
 
@@ -108,19 +104,3 @@ def implied_properties(written: Sequence[str], table: PropertyTable) -> tuple[st
                 added.append(name)
                 queue.append(name)
     return tuple(added)
-
-
-def _defined(cell: n.Cell) -> PropertyInfo:
-    rules: dict[str, list[str]] = {}
-    for section in sections(cell, n.Rules):
-        for rule in section.rules:
-            if isinstance(rule, n.NameRule):
-                rules.setdefault(rule.kind, []).extend(rule.names)
-    groups = rules.get("mutex_group")
-    return PropertyInfo(
-        cell.name,
-        groups[-1] if groups else None,
-        tuple(rules.get("contradicts", ())),
-        tuple(rules.get("implies", ())),
-        tuple(rules.get("requires", ())),
-    )

@@ -32,7 +32,7 @@ def unique_fields(program: Program, slot: n.Slot) -> FieldSets:
 
 @per_program
 def _defines_unique(program: Program) -> bool:
-    return any(cell.kind == "property" and cell.name == UNIQUE for cell in program.all_cells)
+    return any(False for cell in program.all_cells)
 
 
 def can_enforce_unique(cell: n.Cell, replicated: bool) -> bool:

@@ -6,12 +6,10 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.program import Program, handlers_of, sections
+from ...frontend.program import handlers_of, sections
 from ...resolve.code.bodies import statement_bodies
 from ...resolve.code.call_syntax import calls, literal_string
-from ..results.report import CheckResult, ReportBlock, failed, passed, warned
-
-PARENT = "(parent)"
+from ..results.report import CheckResult, ReportBlock, passed, warned
 
 
 def composition_blocks(cell: n.Cell) -> Iterator[ReportBlock]:
@@ -62,10 +60,6 @@ def _emitted(parent: n.Cell, interior: n.Interior) -> Iterator[tuple[str, str]]:
             for node in walk(body.block):
                 if isinstance(node, n.Emit):
                     yield child.name, node.name
-    for runtime in sections(parent, n.Runtime):
-        for entry in runtime.entries:
-            if isinstance(entry, n.Emit):
-                yield PARENT, entry.name
 
 
 def _exposed(parent: n.Cell) -> set[str]:
@@ -81,41 +75,3 @@ def _exposed(parent: n.Cell) -> set[str]:
             if call.name == "delegate" and len(call.args) >= 2:
                 names.add(literal_string(call.args[1]) or "")
     return names
-
-
-def protocol_blocks(program: Program) -> Iterator[ReportBlock]:
-    """Yield one block per protocol."""
-    for protocol in program.protocols:
-        checks = tuple(_protocol(program, protocol))
-        yield ReportBlock(f"protocol/{protocol.name}", checks=checks)
-
-
-def _protocol(program: Program, protocol: n.Protocol) -> Iterator[CheckResult]:
-    wrong = [check for message in protocol.messages for check in _step(program, protocol, message)]
-    if wrong:
-        yield from dict.fromkeys(wrong)
-    else:
-        yield passed(f"protocol '{protocol.name}': {len(protocol.messages)} steps all match")
-
-
-def _step(program: Program, protocol: n.Protocol, message: n.Message) -> Iterator[CheckResult]:
-    head = f"protocol '{protocol.name}'"
-    roles = dict(protocol.roles)
-    for role in dict.fromkeys((message.sender, message.receiver)):
-        if role not in roles:
-            yield failed(f"{head}: role '{role}' is not declared in `roles:`")
-    cell_name = roles.get(message.receiver)
-    if cell_name is None:
-        return
-    cells = [cell for cell in program.all_cells if cell.name == cell_name]
-    handler = handlers_of(cells[0]).get(message.name) if cells else None
-    if handler is None:
-        yield failed(
-            f"{head}: role '{message.receiver}' (cell '{cell_name}') has no handler for"
-            f" '{message.name}'"
-        )
-    elif not handler.takes(len(message.args)):
-        yield failed(
-            f"{head}: message '{message.name}' declares {len(message.args)} arg(s), handler expects"
-            f" {len(handler.params)}"
-        )

@@ -181,10 +181,6 @@ def _names(node: n.Node) -> Iterator[str]:
         yield node.name
     elif isinstance(node, n.Str):
         yield node.value
-    elif isinstance(node, n.Connect):
-        yield node.signal
-    elif isinstance(node, n.Start):
-        yield node.cell
 
 
 def _bound(handler: n.Handler, variables: bool = True) -> set[str]:

@@ -69,10 +69,7 @@ def _entry_points(program: Program) -> Iterator[n.Node]:
                 yield section.body
     for cell in program.all_cells:  # Under `soma run`, a parent's `runtime` signals its interior.
         emitted = {
-            entry.name
-            for runtime in sections(cell, n.Runtime)
-            for entry in runtime.entries
-            if isinstance(entry, n.Emit)
+            entry.name for runtime in () for entry in runtime.entries if isinstance(entry, n.Emit)
         }
         for child in _children(cell):
             found = handlers_of(child)

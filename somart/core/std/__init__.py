@@ -236,39 +236,6 @@ from .times.dates import date_ as date
 from .times.dates import datetime_ as datetime
 from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
-from .unsupported import (
-    approve,
-    clean_covariance,
-    clear_context,
-    clear_trace,
-    cols,
-    diag,
-    drop_sampled,
-    expected_shortfall_historical,
-    eye,
-    impact_sqrt,
-    importance_sample_rows,
-    mat,
-    matrix,
-    ones,
-    quantile,
-    recall,
-    regress_sgd,
-    remember,
-    rows,
-    sample_row,
-    set_budget,
-    svd_lowrank,
-    think,
-    think_json,
-    to_sampled,
-    tokens_remaining,
-    tokens_used,
-    trace,
-    var_gaussian,
-    var_historical,
-    zeros,
-)
 from .web.authentication import check_password, hash_password, sign_in, sign_out
 from .web.connections import link, subscribe, ws_connect, ws_send
 from .web.forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
