@@ -141,7 +141,7 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
             for note in cell.annotations
             if note.word == HEADER
         ),
-        "searches_messages": (bool(searched_messages(program))),
+        "searches_messages": bool(searched_messages(program)),
         "reads_url": reads_request_url(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),

@@ -235,7 +235,7 @@ class _ClientBuilder:
             if param.name in sources and sources[param.name][0] not in (*OUTSIDE_BODY, FIELD, BODY)
         }
         large = [name for name, kind in declared.items() if not fits_query(program, kind)]
-        if (len(large) == 1) and (EMBED not in handler.annotations):
+        if len(large) == 1 and EMBED not in handler.annotations:
             kind = declared[large[0]]
             if kind.name not in ("List", "Bytes") and not is_file(program, kind):
                 is_open = wire_options(program).get(kind.name, NO_OPTIONS).ignores_unknown

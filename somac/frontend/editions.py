@@ -72,7 +72,7 @@ def under_edition(found: Diagnostic, edition: str | None) -> Diagnostic:
 
 
 def _rejects(edition: str | None, code: str) -> bool:
-    return (code == _AMBIGUOUS_NAME) or (code in _TYPE_ERRORS) or (code in _TRAP_ERRORS)
+    return code == _AMBIGUOUS_NAME or code in _TYPE_ERRORS or code in _TRAP_ERRORS
 
 
 def negates_all(negation: n.Not) -> bool:

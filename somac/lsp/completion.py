@@ -138,7 +138,7 @@ def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
         if entry.is_hidden:
             continue
         builtin = BUILTINS.get(name)
-        if (builtin is not None) and (builtin.pipe or not piped):
+        if builtin is not None and (builtin.pipe or not piped):
             yield CompletionCandidate(name, "builtin", entry.signatures[0], entry.text)
 
 

@@ -288,7 +288,7 @@ class ColumnFinder:
         if self.is_tuple_key(path):
             return TUPLE_KEY
         kind = path.type.kind
-        is_typed = kind in t.SCALARS or (kind == "Variant")
+        is_typed = kind in t.SCALARS or kind == "Variant"
         return str(Column(path.steps, kind if is_typed else UNTYPED))
 
     def enum(self, path: Path) -> list[str]:

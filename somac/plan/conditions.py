@@ -171,7 +171,7 @@ class ConditionReader:
 
     def _junction(self, needs_both: bool, left: Term, right: Term, holds: bool) -> Condition:
         first, second = self.read(left, holds), self.read(right, holds)
-        if None in parts_of(first) and (self._writes):
+        if None in parts_of(first) and self._writes:
             self.late += [right.node] if needs_both and isinstance(second, Comparison) else []
             second = None
         # An index has one range, but a bound such as `r.total > 100` can be a flag before it.

@@ -75,7 +75,7 @@ class FoldReader:
             return False
         writes = (one.slot for one, _ in code.effects.reached(body, Effect.WRITE_SLOT))
         is_writer = any(written and written[1] is slot for written in writes)
-        return (body.is_entry) and (not is_writer)
+        return body.is_entry and not is_writer
 
     def _value(self, key: n.Expr) -> Path | Term | None:
         if (name := literal_string(key)) is not None:

@@ -359,7 +359,7 @@ class StageBuilder:
         reads = self._code.effects_in(scope.body, scope.node)
         # The bound of a query on a slot with a capacity leaves no room for a second attempt.
         is_small = slot_annotations(self._code.program, self._columns.source.slot[1]).has_capacity
-        return (Effect.READ_SLOT in reads) and (not is_small)
+        return Effect.READ_SLOT in reads and not is_small
 
     def _join(self, call: Call) -> Stage:
         (others, key), node = call.args, self._term.node

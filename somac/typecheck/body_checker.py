@@ -102,7 +102,7 @@ class BodyChecker:
             return self._response
         if context.declarations.result_ref(body) is None:
             return t.detached(t.join_all(self._results))
-        return t.detached(t.join_all([self._result, *(self._results)]))
+        return t.detached(t.join_all([self._result, *self._results]))
 
     def _parameters(self, handler: n.Handler) -> dict[str, Type]:
         """Return the types of the parameters, and convert those that no call site converts."""
@@ -162,7 +162,7 @@ class BodyChecker:
             if has_patches and isinstance(node, (n.Field, n.Method)):
                 kind = patches.as_read(self.context, node, kind)
             self._depth -= 1
-        if (not kind.dynamic) and (kind.kind != "Unit"):
+        if not kind.dynamic and kind.kind != "Unit":
             is_checked = kind.absence and not self.context.body.is_test
             kind = kind.optional() if is_checked else kind
             if not kind.declared:
@@ -255,7 +255,7 @@ class BodyChecker:
         divisor = found if node.op == "/=" else None
         if node.op != "=":
             context.untested.add(before.cause)
-            if before.absence is Absence.CHECKED or (before.kind == "Unit"):
+            if before.absence is Absence.CHECKED or before.kind == "Unit":
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")
             right = context.present(value, f"`{node.op}`")
@@ -353,7 +353,7 @@ class BodyChecker:
         must_match = is_total or is_used
         if must_match:
             context.facts.total.add(id(node))
-        return not (must_match)
+        return not must_match
 
     def _require(self, node: n.Require) -> Type:
         if isinstance(node.constraint, n.Binary) and node.constraint.op in operators.ORDERINGS:
@@ -406,16 +406,16 @@ class BodyChecker:
         fields = context.declarations.fields(outcome)
         if fields is not None and "value" in fields:
             value = fields["value"]
-            return value if (value.absence is Absence.CHECKED) else value.present
-        unknown = (outcome.members) or (outcome.kind == "Map")
+            return value if value.absence is Absence.CHECKED else value.present
+        unknown = outcome.members or outcome.kind == "Map"
         return t.ANY if unknown else outcome
 
     def _raises(self, errors: list[Type]) -> bool:
         """Return whether these errors come from `try`, and cannot be the handler's result."""
         context, wanted = self.context, self._response or self._result
         return (
-            (all(one.is_outcome for one in errors))
-            and (not context.signatures.is_job(context.body))
+            all(one.is_outcome for one in errors)
+            and not context.signatures.is_job(context.body)
             and (self._is_generic or bool(context.declarations.misfit(_ERROR, wanted)))
         )
 
@@ -548,7 +548,7 @@ class BodyChecker:
             self.narrowing.assume(node.body, True)
             passed = self._with_present_fields(var, self.flow.get(var) or argument)
         for fact, known in (self.flow.undo(mark) or {}).items():
-            if (known is None) and (not isinstance(fact, Var)):
+            if known is None and not isinstance(fact, Var):
                 self.flow.set(fact, None)  # the lambda may have deleted that key
         self._returned = outer
         self.context.facts.types[id(node)] = t.LAMBDA
@@ -617,7 +617,7 @@ class BodyChecker:
     def _list(self, node: n.ListLit) -> Type:
         items = [self.infer(item) for item in node.items]
         found = list_literal(items)
-        is_mixed = (found.element.dynamic) and (bool(t.join_all(items).members))
+        is_mixed = found.element.dynamic and bool(t.join_all(items).members)
         is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
         found = t.tuple_of(items) if is_tuple else found
         if is_mixed and found.parts and any(one.kind == "Record" for one in items):

@@ -179,7 +179,7 @@ class BodyContext:
         found = self.type(node)
         if self.flow.reachable:
             self.untested.add(found.cause)
-        if found.absence is Absence.CHECKED or (found.kind == "Unit"):
+        if found.absence is Absence.CHECKED or found.kind == "Unit":
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
             fix = f"test `{text} != ()` with `if` or `require` first, or give a default with `??`"
@@ -238,7 +238,7 @@ class BodyContext:
     def _may_be_reply(self, found: Type) -> bool:
         """Return whether this may be the result of a request, which a job returns to fail."""
         sends = effects_of(self.resolution.program).summary(self.body) & Effect.NETWORK
-        return (bool(sends)) and (found.kind == "Map") and (found.element.dynamic)
+        return bool(sends) and found.kind == "Map" and found.element.dynamic
 
     def _is_failure(self, found: Type, wanted: Type) -> bool:
         if found.is_error:
@@ -248,7 +248,7 @@ class BodyContext:
     def _check_failure(self, node: n.Node, found: Type, how: Conversion) -> None:
         if not found.is_response:
             self.error_result(node, how.wanted)
-        elif (how.omit) and (found.parts) and (t.is_specific(how.wanted)):
+        elif how.omit and found.parts and t.is_specific(how.wanted):
             self.fits(node, found.parts[0], how)
             if self.body.handler and self.body.handler.response:  # callers see what clients do
                 self.coerce(node, t.ANY, how._replace(returned=True))
@@ -266,7 +266,7 @@ class BodyContext:
     def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
         """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
         if self.declarations.misfit(found, how.wanted, how.omit) is not None:
-            action = Action.CHECK if (how.wanted.ref) else None  # it may still be run
+            action = Action.CHECK if how.wanted.ref else None  # it may still be run
         else:
             action = action_for(self.declarations, found, how.wanted)
             if action and (parts := self._literal_parts(node, found, how)):
@@ -362,7 +362,7 @@ class BodyContext:
                 return self._common_field(owner, name)
             else:
                 known |= fields
-        is_closed = (subject is not None) and (bool(known))
+        is_closed = subject is not None and bool(known)
         strict = not entries and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):

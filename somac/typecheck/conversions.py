@@ -93,7 +93,7 @@ def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action 
 
 def is_widened(declarations: Declarations, wanted: Type) -> bool:
     """Return whether Ints become this type. Before edition 2028, a Float may stay an Int."""
-    return wanted.kind == "Decimal" or (wanted.kind == "Float")
+    return wanted.kind == "Decimal" or wanted.kind == "Float"
 
 
 class _Comparison:
@@ -105,7 +105,7 @@ class _Comparison:
         if wanted.dynamic or found.kind in ("Never", "Unit"):
             return False
         is_unproved = found.dynamic or (found.absence and not wanted.absence)
-        if (is_unproved) or (wanted.ref and wanted.ref.constraints):
+        if is_unproved or (wanted.ref and wanted.ref.constraints):
             return True
         return any(self._member_differs(one, wanted) for one in found.options)
 

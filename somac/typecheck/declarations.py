@@ -287,7 +287,7 @@ class Declarations:
         if value.kind != wanted.kind:
             widens = value.kind == "Int" and wanted.kind in t.NUMBERS
             return None if widens else _different(value, wanted)
-        if (value.parts) and (wanted.kind == "List"):
+        if value.parts and wanted.kind == "List":
             parts = wanted.parts or (wanted.element,) * len(value.parts)
             if len(parts) != len(value.parts) or any(map(self.misfit, value.parts, parts)):
                 return _different(value, wanted)
@@ -304,7 +304,7 @@ class Declarations:
     def _record_misfit(self, value: Type, wanted: Type, wider: bool) -> Misfit | None:
         if value.kind == "Map":
             cannot_be = value.is_response or not value.element.dynamic
-            return _different(value, wanted) if (cannot_be) else None
+            return _different(value, wanted) if cannot_be else None
         if value.kind == "Shape":
             return next(self.field_misfits(value, wanted.name, wider), None)
         pair = value.name, wanted.name, wider

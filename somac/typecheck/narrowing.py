@@ -177,7 +177,7 @@ class Narrowing:
         owner = self._type(container)
         fields = self._declarations.fields(owner) or {}
         value = fields.get(literal_string(key) or "", owner.element)
-        if truth and not (value.absence):
+        if truth and not value.absence:
             self.establish(self.entry(container, key))
             if self.variable(container):
                 self._set_key_of(key, self.container(container))
@@ -196,7 +196,7 @@ class Narrowing:
             if (holds == "==") != (literal_string(other) == "Unit"):
                 self.set_present(args[0])
         elif name in ("len", "length") and args:
-            if not (_may_be_zero(op, other, truth)):
+            if not _may_be_zero(op, other, truth):
                 self.establish(("filled", self.path(args[0])))
         elif isinstance(other, n.ListLit) and not other.items:
             if holds == "!=":
@@ -227,7 +227,7 @@ class Narrowing:
     def _is_present(self, node: n.Expr) -> bool:
         known = self._flow.get(self.variable(node))
         if known is not None:
-            return not known.absence and known.kind != "Unit" and not (known.dynamic)
+            return not known.absence and known.kind != "Unit" and not known.dynamic
         return type(node) in n.SCALAR_LITERAL_TYPES
 
 

@@ -135,7 +135,7 @@ class RecoveredRows:
                 return "unchanged"
             if not self._replaces:
                 return "kept"
-        slot.set(key, (slot.checked(key, row.value)))
+        slot.set(key, slot.checked(key, row.value))
         transaction = CURRENT.get()
         entry = transaction.get(slot.table, stored_key)
         if entry is not None and 0 < row.expires < entry.expires:  # a token gets no second life

@@ -286,7 +286,7 @@ class NameChecker:
 
     def _related_builtins(self, name: str) -> set[str]:
         """Return the builtins that are worth suggesting in place of an undefined function."""
-        related = {known for known, row in BUILTINS.items() if (is_related(name, known))}
+        related = {known for known, row in BUILTINS.items() if is_related(name, known)}
         from ...reference.entries import entries  # only an error needs the documentation
 
         related -= {known for known, entry in entries().items() if entry.is_deprecated}
@@ -388,7 +388,7 @@ class NameChecker:
     def _unknown_slot(self, node: n.Field | n.Method) -> Diagnostic | None:
         """Return the error for `Cell.name`, which loading leaves only if it names nothing."""
         owner = node.target
-        if not (isinstance(owner, n.Name)):
+        if not isinstance(owner, n.Name):
             return None
         cell = self.program.cells_by_name.get(owner.name)
         is_value = (

@@ -88,7 +88,7 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
         is_served |= is_server_hook(program, body.handler)
         if BOUNDED in body.handler.annotations:
             yield from _unbounded(program, body)
-        elif is_served and (context.warns):
+        elif is_served and context.warns:
             yield from _scans(program, body)
 
 

@@ -182,7 +182,7 @@ def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if one.slot is None or one.slot[1].type.name != "Map":
             continue
         node = one.node
-        if (isinstance(node, n.Field | n.Method)) and (node.name == "entries"):
+        if isinstance(node, n.Field | n.Method) and node.name == "entries":
             at = node.span.source.text.index("entries", node.target.span.end)
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")

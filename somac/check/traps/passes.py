@@ -55,7 +55,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
 def _futile_code(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the effects, values and conditions that cannot do what they say."""
     program = context.program
-    if not (context.warns) or context.types.facts.too_deep:
+    if not context.warns or context.types.facts.too_deep:
         return
     for body in context.bodies:
         if body.is_test or body.native or body.cell.kind == "test":

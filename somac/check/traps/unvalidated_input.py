@@ -27,7 +27,7 @@ _SIDES = {"gt": "ge", "lt": "le"}
 
 def check_stored_input(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Check the slot writes of one body, if it is a route."""
-    if (body.handler is None) or (not route_of(body.handler)):
+    if body.handler is None or not route_of(body.handler):
         return
     inputs = None
     for write in context.effects.own(body, Effect.WRITE_SLOT):

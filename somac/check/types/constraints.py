@@ -78,7 +78,7 @@ def _map_problem(param: n.Param, program: Program) -> str:
     """Return why the Maps in a literal default do not fit its type, as with the Int key "010"."""
     assert param.default is not None
     has_entries = any(literal_fields(node, program) for node in walk(param.default))
-    if not (has_entries and (is_literal(param.default, program))):
+    if not (has_entries and is_literal(param.default, program)):
         return ""
     if any(type_mismatches(param.type, param.default, program)):  # another check reports it
         return ""
@@ -91,7 +91,7 @@ def _default_problem(param: n.Param, program: Program) -> str:
     variant = (
         program.variants.get(param.default.name) if isinstance(param.default, n.Name) else None
     )
-    if variant and (param.type.name not in (variant.type_name, "Any")):
+    if variant and param.type.name not in (variant.type_name, "Any"):
         return f"expected {param.type.name}, got {variant.type_name}"
     formats = tuple(formatted_types(program))
     parts = (one for one in walk(param.type) if isinstance(one, n.TypeRef))

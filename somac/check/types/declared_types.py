@@ -118,7 +118,7 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
     name = node.name
-    message = f"unknown type '{name}'" + ("")
+    message = f"unknown type '{name}'" + ""
     known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
     if name in FORMATTED:

@@ -366,7 +366,7 @@ class TypeInference:
     def call_result(self, callee: Routine) -> str:
         """Return the type of a call, unless that says more than the method's annotation."""
         declared = self.types.declarations.result(callee.source)
-        if (declared.dynamic) or (callee.native) or (callee.result == NONE):
+        if declared.dynamic or callee.native or callee.result == NONE:
             return callee.result
         if declared.absence or declared.kind != (INT if callee.result in INTS else callee.result):
             return ANY

@@ -79,7 +79,7 @@ class ResponseAnalysis:
     def shape(self, routine: Routine) -> object:
         """Return the `inferred_shape` of an undeclared result that a client may receive."""
         routines = self._routines
-        if (self._is_hidden(routine)) or (_declared(routine) is not None):
+        if self._is_hidden(routine) or _declared(routine) is not None:
             return None
         return inferred_shape(routines.program, routine.source)
 
@@ -148,7 +148,7 @@ class ResponseAnalysis:
 
     def _is_redirect_with_status(self, call: n.Call) -> bool:
         program = self._routines.program
-        if (call.name != "redirect") or (len(call.args) < 2):
+        if call.name != "redirect" or len(call.args) < 2:
             return False
         return infer(program).of(call.args[-1]).kind == "Int"
 

@@ -150,7 +150,7 @@ def compare(lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Bi
     has_scalar = kinds & SCALARS or (
         lowering.trusted and lowering.types.of(node.left).kind == "Decimal"
     )
-    if (op not in ("==", "!=")) and (not has_scalar):
+    if op not in ("==", "!=") and not has_scalar:
         helper = f"tuple_{helper}"
     if lowering.routine.bare and op in ("==", "!="):
         helper = f"loose_{helper}"

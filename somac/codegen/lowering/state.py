@@ -192,7 +192,7 @@ class Lowering(ABC):
 
     def dynamic_annotation(self, kind: str = k.ANY) -> str:
         """Return the annotation that keeps mypy from inferring too narrow a type, or ""."""
-        is_needed = (not self.routine.native) and (kind not in SCALARS)
+        is_needed = not self.routine.native and kind not in SCALARS
         return f": {self.use('Value')}" if is_needed else ""
 
     def branch_target(self, source: n.If | n.Match) -> str:

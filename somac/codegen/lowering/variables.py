@@ -101,7 +101,7 @@ def _annotation(lowering: Lowering, var: Var, ex: PyExpr) -> str:
     if var in lowering.annotated or var.origin in ("param", "lambda", "copy", "for"):
         return ""
     lowering.annotated.add(var)
-    if (var.writes <= 1) and (ex.static) and ("None" not in ex.static):
+    if var.writes <= 1 and ex.static and "None" not in ex.static:
         lowering.statics[var] = ex.static
         return ""
     lowering.statics[var] = python_type(lowering, var)

@@ -331,10 +331,10 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 
 def edition_form(name: str, count: int, has: Behaviours) -> Builtin | None:
     """Return the form of a builtin that an edition gives to a call with `count` arguments."""
-    if (name == "round") and (count > 1):
+    if name == "round" and count > 1:
         return ROUND_PLACES
     form = FURTHER_FORMS.get(name)
-    return form if (form and (count == form.min_args)) else None
+    return form if form and count == form.min_args else None
 
 
 def items_of(name: str, count: int) -> Items:
@@ -363,7 +363,7 @@ def builtins_marked(trait: Trait) -> frozenset[str]:
 
 PROGRESS = builtins_with(Effect.STREAM)
 RESPONSE_BUILDERS = frozenset(
-    name for name, builtin in BUILTINS.items() if (builtin.signatures[0].result == "Response")
+    name for name, builtin in BUILTINS.items() if builtin.signatures[0].result == "Response"
 )
 
 

@@ -18,14 +18,14 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
     """Return whether a call without a lambda goes to a handler of the same name, if any."""
     if builtin.rare:
         return builtin.name not in _contested_names(program)
-    return bool((builtin.late) or (builtin.lambda_only))
+    return bool(builtin.late or builtin.lambda_only)
 
 
 @per_program
 def _contested_names(program: Program) -> set[str]:
     """Return the names of handlers that a rarely used builtin takes precedence over."""
     names = {name for name in program.handlers if name in BUILTINS and BUILTINS[name].rare}
-    if not (names):
+    if not names:
         return names
     constants = (const for module in program.modules for const in module.consts)
     return {name for const in constants for name, _ in _calls(const)} | {

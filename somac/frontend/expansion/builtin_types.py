@@ -20,7 +20,7 @@ def formatted_types(program: Program) -> frozenset[str]:
 def has_int_keys(program: Program, declared: n.TypeRef) -> bool:
     """Return whether a type is a Map with Int keys. Before edition 2028, all keys are Strings."""
     is_keyed = declared.name == "Map" and len(declared.args) == 2
-    return is_keyed and (declared.args[0].name in ("Int", "BigInt"))
+    return is_keyed and declared.args[0].name in ("Int", "BigInt")
 
 
 def tuple_key(slot: n.Slot) -> tuple[str, ...]:

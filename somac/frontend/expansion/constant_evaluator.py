@@ -272,7 +272,7 @@ class _Evaluator:
             key: self._converted(value, self._inner(types.get(key, inner_type(declared))))
             for key, value in entries.items()
         }
-        is_complete = record and (not record.partial)
+        is_complete = record and not record.partial
         if record:
             for field in record.fields:
                 if field.name in entries:

@@ -186,7 +186,7 @@ class _Expander:
         """Return the field of a patch: without a default, and a patch itself if it is a record."""
         declared = field.type
         record = self._records.get(self._uses.get(declared.name, declared).name)
-        if (record is not None) and (not is_file_type(record)):
+        if record is not None and not is_file_type(record):
             whole = n.TypeRef(declared.name, span=declared.span)
             notes = (*declared.notes, (PATCHED, whole.name))
             declared = self._plain(replace(declared, name=PATCH, args=(whole,), notes=notes))

@@ -122,6 +122,6 @@ def with_omitted_fields(program: Program) -> Program:
         added = ((field, n.Unit(span=node.span)) for field in omitted)
         return replace(node, fields=(*node.fields, *added)) if omitted else node
 
-    if not (any(optionals.values())):
+    if not any(optionals.values()):
         return program
     return program.with_cells(tuple(rewrite(cell, completed) for cell in program.cells))

@@ -122,7 +122,7 @@ def with_file_type(program: Program) -> Program:
 def _with_record(program: Program, name: str, types: dict[str, str]) -> Program:
     is_named = any(re.search(rf"\b{name}\b", source.text) for source in program.sources)
     is_declared = any(cell.name == name for cell in program.all_cells)
-    if is_declared or not (is_named):
+    if is_declared or not is_named:
         return program
     refs = (node for cell in program.cells for node in walk(cell) if isinstance(node, n.TypeRef))
     if (span := next((ref.span for ref in refs if ref.name == name), None)) is None:

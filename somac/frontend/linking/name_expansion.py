@@ -127,7 +127,7 @@ class _CellRewriter:
         # A guard reads a bare slot as a Map, and a workflow has other names, as in `end shipped`.
         is_code = isinstance(section, n.Handler | n.Test | n.Every | n.After | n.DataRule)
         # In older editions, "{notes}" is literal text.
-        if (not is_code) or (self.native):
+        if not is_code or self.native:
             return set()
         return {
             id(name)
@@ -240,7 +240,7 @@ class _CellRewriter:
     def _lists_items(self, node: n.Field | n.Method) -> bool:
         """Return whether a node is `values` of a List slot that is not used as a Map."""
         slot = self._slot(node.target) if node.name == "values" else None
-        if (slot is None) or (slot_kind(slot.type.name) is not LIST_SLOT):
+        if slot is None or slot_kind(slot.type.name) is not LIST_SLOT:
             return False
         return not any(
             isinstance(use, n.Method)
@@ -286,7 +286,7 @@ class _CellRewriter:
                 is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records
                 if not is_data:
                     args[at] = self._function(args[at])
-        elif (name == NEW_FORM) and (name not in self.variables):
+        elif name == NEW_FORM and name not in self.variables:
             args = self._form_arguments(call)
         elif name in _READS_TYPE and len(args) >= second:
             args[second : second + 1] = self._type_argument(call, args[second : second + 1])
@@ -353,7 +353,7 @@ class _CellRewriter:
 
     def _is_type(self, name: str) -> bool:
         is_known = name in (*_VALUE_TYPES, "Any") or name in self.program.sums
-        return is_known or (name[0].isupper())
+        return is_known or name[0].isupper()
 
     def _is_variable(self, node: n.Name) -> bool:
         return self.variables.get(node.name, node.span.end) <= node.span.start

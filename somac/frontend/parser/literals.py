@@ -70,7 +70,7 @@ def string_value(raw: str, start: int, legacy: bool = False) -> tuple[str, Seque
     parts: list[str] = []
     offsets: list[int] = []
     position = 0
-    for escape in (_ESCAPE).finditer(inner):
+    for escape in _ESCAPE.finditer(inner):
         at = escape.start()
         parts += inner[position:at], _unescaped(escape, first)
         offsets.extend(range(first + position, first + at + 1))

@@ -196,7 +196,7 @@ class _Scanner:
 
     def string(self, start: int, end: int) -> int:
         literal = self.text[start:end]
-        if ("{" in literal) and (not literal.startswith('"""')):
+        if "{" in literal and not literal.startswith('"""'):
             masked = masked_string(self.text, start) or literal
             if len(masked) > len(literal):
                 end = start + len(masked)

@@ -649,7 +649,7 @@ class MachineLiveness:
     def _result_type(self, job: Job) -> n.TypeRef | None:
         """Return the type that the result of an `[outside]` job is known to have."""
         handler = job.callee.handler
-        return handler.returns if (handler) else None
+        return handler.returns if handler else None
 
     def _result(self, callee: Body, declared: n.TypeRef | None, run: Execution) -> v.Value:
         """Return any result of an `[outside]` handler."""

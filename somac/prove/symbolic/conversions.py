@@ -173,7 +173,7 @@ class _Codec:
     def may_change(self, declared: n.TypeRef) -> bool:
         records = self._program.records
         return any(
-            name in (*self._numbers, *self._respelled, *self._program.sums) or (name in records)
+            name in (*self._numbers, *self._respelled, *self._program.sums) or name in records
             for name in reachable_types(self._program, declared)
         )
 

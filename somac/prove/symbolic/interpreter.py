@@ -212,7 +212,7 @@ class Interpreter:
         return NOTHING if self.run.now.path is FALSE else last
 
     def _match(self, subject: Value, arms: Sequence[n.Arm], is_total: bool) -> Value:
-        if (not arms) and is_total:
+        if not arms and is_total:
             self.run.fail()
             return NOTHING
         if not arms:

@@ -43,7 +43,7 @@ def visible_key(program: Program, slot: n.Slot, table: Table, key: Term) -> Valu
     if table.components:
         parts = zip(slot.type.args[0].args, components(table.components, key), strict=True)
         return v.of_elements([_visible(program, declared, part) for declared, part in parts])
-    if not (slot.type.args[1:]):
+    if not slot.type.args[1:]:
         return v.of_string(key)
     return _visible(program, slot.type.args[0], key_number(key) if table.has_int_keys else key)
 

@@ -167,7 +167,7 @@ class Memory:
         row = self._run.row(table, key)
         declared = parse_type(type_text(slot.type))
         is_any = (row_type(slot) or n.TypeRef("Any")).name == "Any"
-        is_exact = declared.holds_strings or (bool(is_any))
+        is_exact = declared.holds_strings or bool(is_any)
         if row.may_be(STRING) and not (is_exact or row.declared):  # No UUID or time is JSON.
             row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
         return choice(self._finds(table, key), row, NULL)

@@ -95,7 +95,7 @@ def is_imported(program: Program, cell: n.Cell) -> bool:
 
 def _is_library(program: Program, cell: n.Cell, handler: n.Handler) -> bool:
     """Return whether a handler is closed to external callers because its cell is imported."""
-    return (is_imported(program, cell)) and (not is_published(handler))
+    return is_imported(program, cell) and not is_published(handler)
 
 
 def is_published(handler: n.Handler) -> bool:

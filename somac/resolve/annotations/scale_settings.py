@@ -78,7 +78,7 @@ def is_shared(program: Program, cell: n.Cell) -> bool:
     """
     decided = _shared_cells(program)
     if id(cell) not in decided:
-        is_default = (cell.kind in LIVE_KINDS) and (not opts_out(cell))
+        is_default = cell.kind in LIVE_KINDS and not opts_out(cell)
         decided[id(cell)] = cell, scale_of(cell) is not None or is_default
     return decided[id(cell)][1]
 

@@ -382,7 +382,7 @@ class _BodyEnvironment(Frozen):
 
     def resolves_call(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)
-        return not (isinstance(target, UnresolvedCall))
+        return not isinstance(target, UnresolvedCall)
 
     def calls_variable(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)

@@ -33,8 +33,16 @@ def lossy_calls(types: ProgramTypes) -> Iterator[LossyCall]:
     instances: dict[Hashable, tuple[Instance, list[Use]]] = {}
     callees: dict[Hashable, set[Hashable]] = {}
     calls: dict[int, set[int]] = {}
+    for checker in search.checkers:
+        body = checker.instance.body
+        for node, instance in checker.generic_calls.values():
+            callees.setdefault(checker.instance.key, set()).add(instance.key)
+            if body.root is not instance.body.root:
+                calls.setdefault(id(instance.body.root), set()).add(id(node))
+            if not (body.handler and body.handler.type_params):
+                instances.setdefault(instance.key, (instance, []))[1].append((body, node))
     differing = {key for _, key in search.differences}
-    differing |= {x.instance.key for x in () if _orders_a_variable(types, x.instance)}
+    differing |= {x.instance.key for x in search.checkers if _orders_a_variable(types, x.instance)}
     while callers := {key for key, called in callees.items() if called & differing} - differing:
         differing |= callers
     for key, (instance, uses) in instances.items():

@@ -114,7 +114,7 @@ def _remedy(
         (old.span, new.span) for old, new in zip(args, orders[0], strict=True) if old is not new
     ]
     is_certain = len(orders) == 1 and all(_is_listed(old) for old, _ in moves)
-    if not (is_certain):  # an upgrade must keep the meaning
+    if not is_certain:  # an upgrade must keep the meaning
         return _Remedy(fix)
     return _Remedy(fix, tuple(Edit(old.start, old.end, new.text) for old, new in moves))
 
@@ -203,7 +203,7 @@ def _kinds_at_run_time(context: BodyContext, given: Type, accepted: frozenset[st
         return set(accepted)
     kinds = {UNIT} if given.absence else set()
     # An exact quotient of Ints is an Int, and before edition 2028 any Float may be one.
-    if given.kind == "Float" and (given.inexact):
+    if given.kind == "Float" and given.inexact:
         kinds.add("Int")
     return kinds & accepted
 

@@ -133,7 +133,7 @@ def builtin_call(
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
-    if (builtin.name in HIGHER_ORDER) and (len(args) > 1) and (not applies):
+    if builtin.name in HIGHER_ORDER and len(args) > 1 and not applies:
         applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
     fits = check_arguments(context, builtin, args, applies)
     if applies:
@@ -149,7 +149,7 @@ def builtin_call(
         context.signatures.responding.add(id(context.body.root))
     if call.name in ("with", "merge"):
         _drop_stale_mark(call, found)
-    if (call.name in _SPREAD_COUNTS) and (found.kind == "Map"):
+    if call.name in _SPREAD_COUNTS and found.kind == "Map":
         return found._replace(has_data_keys=found.element.dynamic and _has_data_keys(call))
     return found
 
@@ -391,7 +391,7 @@ def _push(call: Call) -> Type:
 
 
 def _flatten(call: Call) -> Type:
-    if call.item.kind != "List" or (call.item.absence):
+    if call.item.kind != "List" or call.item.absence:
         return t.LIST
     return call.item.present._replace(filled=False, parts=())
 
@@ -404,7 +404,7 @@ def _sort_by(call: Call) -> Type:
         if (name := literal_string(by)) is not None:
             _check_order(call, call.named_column(name, by), by)
         note_field_name(context, call.name, by, call.args[0])
-        word = literal_string(direction) if (direction) else None
+        word = literal_string(direction) if direction else None
         if direction and word is not None and word.lower() not in DIRECTIONS:
             message = f"'{word}' is neither a direction nor a known field"
             context.reject(direction, message, 'write "asc" or "desc" after each key')
@@ -437,12 +437,12 @@ def _extreme(call: Call) -> Type:
     for by in call.args[1:2]:
         _check_order(call, key, by)
         key = call.context.type(by.body) if isinstance(by, n.Lambda) else key
-    return call.item.optional() if (key.absence) else _end_item(call)
+    return call.item.optional() if key.absence else _end_item(call)
 
 
 def _group_by(call: Call) -> Type:
     key = call.column()
-    is_int = (key.kind == "Int") and (not key.absence)
+    is_int = key.kind == "Int" and not key.absence
     groups = t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
     variants = call.context.declarations.program.sums.get(key.name, {})
     if any(variant.wire is not None for variant in variants.values()):
@@ -617,7 +617,7 @@ def _end_item(call: Call) -> Type:
 def _first_items(call: Call) -> Type:
     """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
     is_unknown = call.type(0).dynamic and not call.type(0).is_cut_off
-    return _same_kind(call) if (is_unknown) else call.items
+    return _same_kind(call) if is_unknown else call.items
 
 
 def _same_kind(call: Call) -> Type:
@@ -650,7 +650,7 @@ def _extreme_item(call: Call) -> Type:
 
 
 def _widest(call: Call) -> Type:
-    if (call.name in ("min", "max")) and (len(call.args) == 1):
+    if call.name in ("min", "max") and len(call.args) == 1:
         return _extreme_item(call)
     if call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time:
         wanted = call.context.declarations.type(n.TypeRef(call.type(0).format))

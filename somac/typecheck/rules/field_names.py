@@ -58,7 +58,7 @@ def note_field_name(
 def note_looked_up_name(context: BodyContext, name: n.Expr, record: Type) -> None:
     """Let `row[name]` read the field by which `sort_by(name)` sorts, also for a wire name."""
     is_computed = literal_string(name) is None and context.type(name).kind == "String"
-    rows = _declared_rows(context, record) if (is_computed) else None
+    rows = _declared_rows(context, record) if is_computed else None
     if rows is not None and any(field != wire for field, wire in rows.wire_names.items()):
         context.convert_last(name, Action.FIELD_NAME, (LOOKUP, rows.record, rows.wire_names))
 

@@ -49,7 +49,7 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         context.infer(argument)
     if slot is not None:
         return _slot_operation(context, node, slot[1], args)
-    if args and (t.is_headers(context.type(node.target))):
+    if args and t.is_headers(context.type(node.target)):
         is_lowercase = (literal_string(args[0]) or "").islower()
         context.convert_last(args[0], Action.LOWERCASE, not is_lowercase)
     if node.name == n.INDEX:
@@ -231,7 +231,7 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
         note_looked_up_name(context, node.args[0], owner)
     if node.name in ("keys", "values"):
         return _map_field(context, node, owner)
-    if (node.name == "split") and (node.args):
+    if node.name == "split" and node.args:
         context.expect(node.args[0], t.STRING, "separator")
     return {"has": t.BOOL, "split": t.list_of(t.STRING), "get": t.ANY}.get(node.name, t.INT)
 
@@ -319,7 +319,7 @@ def _slot_operation(
         if fits:
             value = args[operation.arguments - 1]
             context.expect(value, stored, f"slot '{slot.name}'", converts=False)
-        if operation.name == "set" and not (stored.absence):
+        if operation.name == "set" and not stored.absence:
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT
     if operation.name == "get":

@@ -89,7 +89,7 @@ def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
         if right.kind == "Bool" and isinstance(node.right, n.Binary):
             fix = f"to test the defaulted value, write `(… ?? …) {node.right.op} …`"
         context.trap(UNRELATED, node, left, message, fix)
-    elif (left.kind == "Record") and (right.kind == "Shape"):
+    elif left.kind == "Record" and right.kind == "Shape":
         misfit = context.declarations.misfit(right, left.present)
         if misfit is None:
             context.expect(node.right, left, "default value")
@@ -122,7 +122,7 @@ def compare(context: BodyContext, node: n.Node, left: Type, right: Type) -> None
     for a in left.options:
         for b in right.options:
             records = a.kind == b.kind == "Record" and context.declarations.misfit(a.present, b)
-            if _family(a) != _family(b) or records or (_differ_strictly(a, b)):
+            if _family(a) != _family(b) or records or _differ_strictly(a, b):
                 message = f"cannot compare {left.present} and {right.present}"
                 context.reject(node, message, conversion(b, a.present))
                 return
@@ -141,7 +141,7 @@ def _order(context: BodyContext, node: n.Binary) -> Type:
             message = f"`{node.op}` takes numbers or Strings, got {found}"
             context.reject(side, message, "compare a number or a String, such as a field")
             return t.BOOL
-    while (left.kind == right.kind == "List") and (not (left.parts and right.parts)):
+    while left.kind == right.kind == "List" and not (left.parts and right.parts):
         left, right = left.element, right.element
     for pair in ((left, right), *zip(left.parts, right.parts, strict=False)):
         compare(context, node, *pair)

@@ -14,7 +14,7 @@ _MAP_LIKE = (*t.MAPS, "Any")
 def compare_records(context: BodyContext, left: n.Node, right: n.Node, item: Type) -> None:
     """Ignore the optional fields that are `()` when `item`, of `left`, is compared with `right`."""
     declarations, sides = context.declarations, (item, context.type(right))
-    if not (all(map(_may_have_fields, sides))):
+    if not all(map(_may_have_fields, sides)):
         return
     records = declarations.records_in(sides[0]) | declarations.records_in(sides[1])
     if context.body.is_test and any(map(_is_vague, sides)) and any(map(_is_literal, sides)):

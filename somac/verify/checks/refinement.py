@@ -152,7 +152,7 @@ def isolation_checks(driver: MachineOwner) -> Iterator[CheckResult]:
     counted = [(name, sites) for name, sites in moving if sites[0].body.handler is not None]
     tools = _declared_tools(driver.cell)
     # The report of older editions is released with this line, which concerns only tools.
-    if not moving or (not tools):
+    if not moving or not tools:
         return
     reasons = [
         f"handler `{name}` uses a dynamic (computed) transition target"

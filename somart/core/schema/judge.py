@@ -106,7 +106,7 @@ class Judge:
         elif is_fatal and leftovers.include(difference):
             findings = verdict.tolerated if allows_rollback(difference) else findings
             finding = Finding(as_leftover(difference), finding.rows)
-        elif (not is_fatal) and (difference.harm == ORPHANS):
+        elif not is_fatal and difference.harm == ORPHANS:
             advice = _STOPPED if difference.stops_runs else _KEPT
             kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
             if has_migration(difference.line):

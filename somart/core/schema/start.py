@@ -64,7 +64,7 @@ async def check_schema(
     nursery.start_soon(keep_trying)
     if not is_known:
         with app.startup.busy("the stored data is being checked", limits.START_CHECK_HOLD_SECONDS):
-            await (done).wait()
+            await done.wait()
     elif check.has_warnings:
         with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS):
             await tried.wait()

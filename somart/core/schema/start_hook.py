@@ -188,7 +188,7 @@ class StartHook:
         if not is_outage:
             report_failure(error, app.spec.source_map, f"`on {self._name}`")
         # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
-        if error.is_violation or (not is_outage):
+        if error.is_violation or not is_outage:
             raise StartHookFailed("\n".join([message, *trace])) from None
         if not (is_outage and app.start_failure):
             self._log(f"error: {message}; {'retrying' if is_outage else 'not ready'}")

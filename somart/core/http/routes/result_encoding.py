@@ -26,7 +26,7 @@ _NO_CONTENT = 204
 def wraps_strings(info: HandlerInfo, codecs: Codecs) -> bool:
     """Return whether a String result is sent under `result` even if it contains JSON."""
     is_declared = not info.inferred and parse_type(info.returns).name == "String"
-    return (info.route is not None) and is_declared
+    return info.route is not None and is_declared
 
 
 def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
@@ -37,7 +37,7 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
         wrapped += (Variant,)
     if wraps_strings(info, codecs):
         wrapped += (str,)
-    is_object = steps and (parse_type(info.returns).name in codecs.types.records)
+    is_object = steps and parse_type(info.returns).name in codecs.types.records
     if codecs.types.wire:
         layout = info.layout or ("" if info.inferred else info.returns)
         steps.append(partial(with_wire_names, codecs.to_wire, layout))
