@@ -16,7 +16,6 @@ from coverage.exceptions import CoverageException, NoSource
 
 from .frontend import nodes as n
 from .frontend.ast_walk import walk
-from .frontend.editions import MANIFEST, edition_of
 from .frontend.parser import parse
 from .frontend.source import Source
 
@@ -69,9 +68,7 @@ class CellFile(FileReporter, FileTracer):
 
     @cached_property
     def _blocks(self) -> list[Sequence[n.Node]]:
-        manifests = (folder / MANIFEST for folder in Path(self.filename).parents)
-        edition = edition_of(str(next(filter(Path.is_file, manifests), self.filename)))
-        parsed = parse(Source(self.filename, self.source()), edition=edition)
+        parsed = parse(Source(self.filename, self.source()))
         if parsed.module is None:
             reason = parsed.diagnostics[0].message
             raise CoverageException(f"cannot parse '{self.filename}': {reason}")

@@ -29,7 +29,7 @@ from .frontend.linking.desugar import desugar
 from .frontend.linking.file_links import imports_from
 from .frontend.linking.module_names import with_unique_names
 from .frontend.parser import parse
-from .frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from .frontend.program import Program, handlers_of, sections, slots_of
 from .frontend.source import Source
 from .frontend.syntax.shorthands import without_patterns
 from .load import type_constant
@@ -55,7 +55,7 @@ class Rejected(Exception):
 
 def compile_code(request: dict[str, Any]) -> dict[str, Any]:
     """Return the module of the cell with the new handler, and any warnings. Raises Rejected."""
-    handler = _handler(request["code"], request["variables"], request["edition"])
+    handler = _handler(request["code"], request["variables"])
     program, modules, handler = _running_program(request, handler)
     cell = _home(program, handler, request["cell"])
     program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
@@ -138,26 +138,26 @@ def _reject(diagnostics: Sequence[Diagnostic]) -> None:
             raise Rejected(f"{line}{found.message}" + (f" ({found.hint})" if found.hint else ""))
 
 
-def _parsed(code: str, params: Sequence[str], edition: str | None) -> n.Handler:
+def _parsed(code: str, params: Sequence[str]) -> n.Handler:
     """Parse code as the body of a handler. It must not close that body and declare more."""
     listed = ", ".join(f"{name}: Any" for name in params)
     source = Source(_FILE, f"cell Eval {{ on {HANDLER}({listed}) {{\n{code}\n}} }}")
-    parsed = parse(source, edition=edition)
+    parsed = parse(source)
     end = source.text.index("\n") + len(code) + 1
     if all(one.span and one.span.start > end for one in parsed.diagnostics) and not parsed.module:
         raise Rejected("unexpected end of input: a bracket, a quote or an operand is missing")
     _reject(parsed.diagnostics)
     match parsed.module:
-        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), (), (), (), ()):
+        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), (), (), ()):
             return handler
     raise Rejected("the code must be statements, without declarations")
 
 
-def _handler(code: str, variables: Sequence[str], edition: str | None) -> n.Handler:
+def _handler(code: str, variables: Sequence[str]) -> n.Handler:
     """Return the handler that runs the code with these variables as its parameters."""
     if not all(re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII) for name in variables):
         raise Rejected("a variable has an invalid name")
-    statements = _parsed(code, (), edition).body.statements
+    statements = _parsed(code, ()).body.statements
     if not statements:
         raise Rejected("there is no code to run")
     bound = [one.name for one in without_patterns(statements) if isinstance(one, n.Let | n.Assign)]
@@ -169,7 +169,7 @@ def _handler(code: str, variables: Sequence[str], edition: str | None) -> n.Hand
         at = last.span.start - last.span.source.text.index("\n") - 1
         code = f"{code[:at]}let {_RESULT} = match () {{ _ -> {{ {code[at:]}\n}} }}"
     pairs = ", ".join(f'"{name}", {name}' for name in names)
-    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables], edition)
+    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables])
 
 
 def _running_program(
@@ -181,7 +181,7 @@ def _running_program(
     """
     sources = tuple(Source(path, text) for path, text in request["sources"].items())
     with cached_parser("soma eval") as parser:
-        modules = [parser(source, edition=request["edition"]).module for source in sources]
+        modules = [parser(source).module for source in sources]
     parsed = [module for module in modules if module is not None]
     if not parsed or len(parsed) < len(modules):
         raise Rejected("the compiler cannot read the node's sources: rebuild its package")
@@ -194,7 +194,7 @@ def _running_program(
     order = {name: at for at, name in enumerate(request["cells"])}
     cells = [cell for module in parsed for cell in module.cells]
     cells.sort(key=lambda cell: order.get(cell.name, len(order)))
-    program = Program(sources[0], sources, tuple(cells), (), request["edition"])
+    program = Program(sources[0], sources, tuple(cells))
     return replace(program, imports=imports, type_constant=type_constant), parsed, handler
 
 
@@ -213,7 +213,7 @@ def _linked(
 
 def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
     """Return the `wanted` cell, else the first with a slot that the code names, or a machine."""
-    cells = [cell for cell in program.all_cells if cell.kind in LIVE_KINDS]
+    cells = [cell for cell in program.all_cells if cell.kind == "cell"]
     if wanted:
         named = [cell for cell in cells if cell.name == wanted]
         if not named:

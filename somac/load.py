@@ -16,7 +16,6 @@ from .frontend.base import limits
 from .frontend.constant_types import ConstantTypes, FieldDefault
 from .frontend.declarations.program_scale import with_program_scale
 from .frontend.diagnostics import Diagnostic, Severity
-from .frontend.editions import MANIFEST, edition_of
 from .frontend.imports import Imports, module_name
 from .frontend.linking.desugar import desugar
 from .frontend.linking.import_paths import (
@@ -28,6 +27,7 @@ from .frontend.linking.import_paths import (
 )
 from .frontend.linking.migration_files import with_former_cells, with_migration_files
 from .frontend.linking.module_names import needs_unique_names, with_unique_names
+from .frontend.manifest_file import MANIFEST
 from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.source import Source, Span
@@ -35,8 +35,7 @@ from .input_files import Digests, installed_inputs
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 
-Parser = Callable[..., ParseResult]
-"""Takes a source and its `edition`."""
+Parser = Callable[[Source], ParseResult]
 
 _SAVED: Mapping[Path, str] = {}
 
@@ -61,23 +60,21 @@ def load(path: str | Path, also: Sequence[str | Path] = (), parser: Parser = par
     except OSError as error:
         message = f"cannot read '{shown}': {os_message(error)}"
         return LoadResult(None, (Diagnostic("E030", Severity.ERROR, message),), (), inputs)
-    return _Loader(_SAVED, edition_of(path), parser, inputs).run(Source(shown, text), also)
+    return _Loader(_SAVED, parser, inputs).run(Source(shown, text), also)
 
 
 def load_text(
     text: str,
     path: str = "app.cell",
     unsaved: Mapping[Path, str] = _SAVED,
-    edition: str | None = None,
     also: Sequence[str | Path] = (),
     parser: Parser = parse,
 ) -> LoadResult:
     """Load a program whose main file contains `text`, resolving imports relative to `path`.
 
-    `unsaved` maps absolute paths to contents that override those on disk, and `edition` overrides
-    the one in the manifest.
+    `unsaved` maps absolute paths to contents that override those on disk.
     """
-    return _Loader(unsaved, edition or edition_of(path), parser, {}).run(Source(path, text), also)
+    return _Loader(unsaved, parser, {}).run(Source(path, text), also)
 
 
 def read_source(path: Path) -> str:
@@ -99,7 +96,7 @@ def decode_source(data: bytes) -> str:
         text = decode_text(data, keep_line_ends=True)
     except TextDecodingError as error:
         raise OSError(None, f"stream did not contain valid UTF-8 ({error})") from error
-    # Older editions have no escape for CR, so a lone one stays unless it ends the lines.
+    # A lone CR stays in a string, unless it ends the lines.
     return text.replace("\r\n", "\n") if "\n" in text else normalize_line_ends(text)
 
 
@@ -118,12 +115,9 @@ def type_constant(constant: n.Expr, program: Program, default: FieldDefault) -> 
 
 
 class _Loader:
-    def __init__(
-        self, unsaved: Mapping[Path, str], edition: str | None, parser: Parser, inputs: Digests
-    ) -> None:
+    def __init__(self, unsaved: Mapping[Path, str], parser: Parser, inputs: Digests) -> None:
         self.inputs = inputs
         self.parser = parser
-        self.edition = edition
         self.unsaved = unsaved
         self.roots: dict[Source, Root] = {}  # of each file, in the order of loading
         self.modules: list[n.Module] = []
@@ -164,8 +158,6 @@ class _Loader:
             main,
             tuple(self.roots),
             tuple(c for m in modules for c in m.cells),
-            (),
-            self.edition,
             tuple(modules),
             imports,
             type_constant=type_constant,
@@ -197,7 +189,7 @@ class _Loader:
 
     def parse(self, source: Source, root: Root) -> list[tuple[Path, Root, Span | None]]:
         """Parse a file, and return those that it imports. A directory's are sorted by name."""
-        parsed = self.parser(source, edition=self.edition)
+        parsed = self.parser(source)
         self.roots[source] = root
         self.diagnostics += parsed.diagnostics
         if parsed.module is None:

@@ -1,8 +1,8 @@
 """The manifest `soma.toml`, read from the source file's folder into frozen records.
 
 A missing file gives the defaults. A malformed file or a value of the wrong type is an error with a
-line number. Unknown sections and keys are warnings with a suggestion. `verify` and `models` are
-passed on as data for their own tools to interpret.
+line number. Unknown sections and keys are warnings with a suggestion. `verify` is passed on as
+data for the verifier to interpret.
 
 The annotations of each section declare its keys. They are validated one at a time, so that all
 errors are reported.
@@ -22,17 +22,17 @@ from pathlib import Path
 from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
 from somart.core.base.byte_sizes import EXAMPLE, bytes_of
-from somart.core.base.editions import LATEST
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.core.base.text_decoding import TextDecodingError, decode_text
 
-from .frontend import editions
+from .frontend import manifest_file
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.source import Source, Span
 
-FILE_NAME = editions.MANIFEST
-SIZE_MAX = editions.MANIFEST_BYTES
+FILE_NAME = manifest_file.MANIFEST
+SIZE_MAX = manifest_file.MANIFEST_BYTES
+EDITION = "2028"
 PORT_MAX = 65_535
 REQUIREMENT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\s*(?:$|[\[(<>=!~;@])")
 REFERENCE = '"env:NAME" or "file:PATH"'
@@ -285,34 +285,14 @@ class PythonSection(Frozen):
     requires: Annotated[Strings, _REQUIREMENTS] = ()
 
 
-class ModelSection(Frozen):
-    """`[agent]` or one `[models.NAME]`; `key` may hold `${ENV}`, which the runtime expands."""
-
-    provider: str = "openai"
-    model: str = ""
-    url: str = ""
-    key: str = ""
-    retries: int = 3
-    mock: str | None = None
-    capabilities: Strings = ()
-
-
-class ComputeSection(Frozen):
-    """`[compute]`."""
-
-    backend: str = "sequential"
-    threads: int | None = None
-    parallel: Strings = ()
-
-
 class Manifest(Frozen):
     """The contents of `soma.toml`. `path` is None if the file does not exist."""
 
     path: Path | None = None
+    states_edition: bool = False  # which confirms that data of an older edition may be opened
     package: PackageSection = PackageSection()
     serve: ServeSection = ServeSection()
     cluster: ClusterSection = ClusterSection()
-    compute: ComputeSection = ComputeSection()
     auth: AuthSection = AuthSection()
     python: PythonSection = PythonSection()
     history: HistorySection = HistorySection()
@@ -320,8 +300,6 @@ class Manifest(Frozen):
     oidc: tuple[OidcSection, ...] = ()
     login: Mapping[str, LoginSection] = field(default_factory=dict)
     webhooks: Mapping[str, WebhookSection] = field(default_factory=dict)
-    agent: ModelSection | None = None
-    models: Mapping[str, ModelSection] = field(default_factory=dict)
     peers: Mapping[str, str] = field(default_factory=dict)
     dependencies: Mapping[str, Any] = field(default_factory=dict)
     verify: Mapping[str, Any] = field(default_factory=dict)
@@ -354,8 +332,8 @@ that long.
 """
 
 _SECTIONS = (
-    *("package", "serve", "auth", "cluster", "compute", "agent", "python", "history", "storage"),
-    *("dependencies", "verify", "peers", "models", "webhooks"),
+    *("package", "serve", "auth", "cluster", "python", "history", "storage"),
+    *("dependencies", "verify", "peers", "webhooks"),
 )
 _DISTINCT_USERS = "set for all providers but one, since two of them may use the same `sub`"
 _ETCD_KEYS = {name: f"etcd_{name}" for name in ("prefix", "ca", "cert", "key")}
@@ -391,7 +369,7 @@ def parse_manifest(text: str, path: Path, stem: str) -> tuple[Manifest, tuple[Di
         message = str(error)[: found.start()] if found else str(error)
         offset = _offset(source, found)
         span = Span(source, offset, offset + 1)
-        return Manifest(path, PackageSection(stem)), (
+        return Manifest(path, package=PackageSection(stem)), (
             Diagnostic("E270", Severity.ERROR, f"soma.toml: {message}", span),
         )
     root = _Table(source, [], "", data)
@@ -509,18 +487,18 @@ class _Table:
 
 def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
     root.warn_unknown((*_SECTIONS, "edition"))
-    _check_edition(root)
-    auth, agent, peers, storage = map(root.table, ("auth", "agent", "peers", "storage"))
+    states_edition = _states_edition(root)
+    auth, peers, storage = map(root.table, ("auth", "peers", "storage"))
     storage.warn_unknown(("provider", "config", "overrides", "cache"))
     cache = storage.get("cache", Annotated[str, _CACHE])
-    models, webhooks = root.table("models").tables(), root.table("webhooks").tables()
+    webhooks = root.table("webhooks").tables()
     providers = _providers(auth)
     return Manifest(
         path=path,
+        states_edition=states_edition,
         package=_package(root.table("package"), stem),
         serve=_serve(root.table("serve")),
         cluster=_cluster(root.table("cluster")),
-        compute=_compute(root.table("compute")),
         auth=auth.read(AuthSection, ("jwt", "oidc", "login")),
         jwt=None if auth.get("jwt", dict) is None else _with_secret(auth.table("jwt"), JwtSection),
         oidc=providers,
@@ -528,8 +506,6 @@ def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
         webhooks={name: _webhook(name, table) for name, table in webhooks.items()},
         python=root.table("python").read(PythonSection),
         history=_history(root.table("history")),
-        agent=agent.read(ModelSection) if agent.data else None,
-        models={name: table.read(ModelSection, table.data) for name, table in models.items()},
         peers={name: url for name, url in peers.data.items() if peers.get(name, str) is not None},
         dependencies=root.table("dependencies").data,
         verify=_verify(root.table("verify")),
@@ -539,22 +515,29 @@ def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
     )
 
 
-def _check_edition(root: _Table) -> None:
-    """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
-    edition = editions.declared_edition(root.data)
-    if edition in (None, LATEST):
-        return
-    message = f"soma.toml: edition {edition!r} no longer exists"
-    fix = "run `soma fix` of Soma 0.8, which upgrades the project"
-    span = span_of_key(root.source, "package" if "edition" not in root.data else "", "edition")
+def _states_edition(root: _Table) -> bool:
+    """Return whether the manifest has `edition = "2028"`, and report any other edition."""
+    package = root.data.get("package")
+    section = "package" if isinstance(package, dict) and "edition" in package else ""
+    edition = (root.data["package"] if section else root.data).get("edition")
+    if edition in (None, EDITION):
+        return edition is not None
+    if edition == "2027":
+        message = 'soma.toml: edition "2027" is no longer supported'
+        fix = (
+            "run `soma fix` of Soma 0.8 until it sets edition 2028; `soma explain upgrading` has"
+            " the steps"
+        )
+    else:
+        message = f"soma.toml: unknown edition {edition!r}"
+        fix = f'remove `edition`, or write `edition = "{EDITION}"`'
+    span = span_of_key(root.source, section, "edition")
     root.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
+    return False
 
 
 def _package(table: _Table, stem: str) -> PackageSection:
     package = table.read(PackageSection, ("authors", "edition"), declared="")
-    if "name" not in table.data:
-        message = f"soma.toml has no [package] name; '{stem}' is used"
-        table.warn("W271", None, message, f'add `name = "{stem}"` under [package]')
     declared = package.name == table.data.get("name") != ""
     return replace(package, name=package.name if declared else stem, declared=declared)
 
@@ -670,11 +653,6 @@ def _cluster(table: _Table) -> ClusterSection:
     if etcd is not None and bool(etcd.cert) != bool(etcd.key):
         table.reject("etcd_cert", "given together with `etcd_key`")
     return replace(cluster, intervals=tuple(intervals.items()), etcd=etcd)
-
-
-def _compute(table: _Table) -> ComputeSection:
-    compute = table.read(ComputeSection, ("parallel",), parallel="")
-    return replace(compute, parallel=table.table("parallel").get("handlers", Strings) or ())
 
 
 def _verify(table: _Table) -> dict[str, Any]:

@@ -21,7 +21,7 @@ def __getattr__(name: str) -> object:
                 raise
     if name == "__all__" or not name.startswith("_"):
         api = import_module(f"{__name__}.api")
-        offered = {known: getattr(api, known) for known in (*api.__all__,)}
+        offered = {known: getattr(api, known) for known in api.__all__}
         globals().update(offered, __all__=api.__all__)
         if name in globals():
             return globals()[name]

@@ -13,7 +13,6 @@ from .core.errors import (
     type_error,
     undefined_function,
     undefined_variable,
-    unsupported,
     wrong_arity,
 )
 from .core.executor.app import App, current_app
@@ -28,10 +27,6 @@ from .core.model.program_spec import (
     InvariantInfo,
     ManifestSpec,
     Prop,
-    RuntimeConnect,
-    RuntimeEmit,
-    RuntimeEntry,
-    RuntimeStart,
     ScaleSpec,
     ServeSpec,
     SettingSpec,
@@ -93,10 +88,6 @@ __all__ = [
     "RulePart",
     "RuleRead",
     "RuleSpec",
-    "RuntimeConnect",
-    "RuntimeEmit",
-    "RuntimeEntry",
-    "RuntimeStart",
     "ScaleSpec",
     "ServeSpec",
     "SettingSpec",
@@ -141,6 +132,5 @@ __all__ = [
     "type_error",
     "undefined_function",
     "undefined_variable",
-    "unsupported",
     "wrong_arity",
 ]

@@ -33,7 +33,7 @@ def _reloaded(program: Program, texts: Mapping[Source, str]) -> Program | None:
     contents = {source: texts.get(source, source.text) for source in program.sources}
     unsaved = {Path(source.path).resolve(): text for source, text in contents.items()}
     main = program.source
-    return load_text(contents[main], main.path, unsaved, program.edition, parser=parse).program
+    return load_text(contents[main], main.path, unsaved, parser=parse).program
 
 
 # --- Policies -------------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program, sections
 from ..resolve.access.audiences import audience_of, channels_of, named_row, named_slot
+from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import policies_of, restricting, slots_at
 from ..resolve.access.rights import rights_of
 from ..resolve.access.unchecked_code import policy_operations, unchecked_operations
@@ -19,7 +20,6 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import is_unique, job_calls
 from ..resolve.web.event_offers import restricting_offers
-from ..verify.access_table import slot_names
 from . import values as v
 from .trace import Kind, Sink, Step, Trace, all_hold
 from .typed_values import row_of

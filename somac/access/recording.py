@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..verify.access_table import route_name
+from ..resolve.access.entry_names import route_name
 from ..workflows.sequential import without_generated_code
 from .copies import CopyFinder
 from .declarations import declaration_entries

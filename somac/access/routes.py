@@ -12,13 +12,13 @@ from ..frontend import nodes as n
 from ..frontend.declarations.identity_handlers import identity_kind
 from ..frontend.declarations.policies import READ
 from ..frontend.program import Program
+from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import restricting
 from ..resolve.access.rights import client_handlers
 from ..resolve.annotations.access_control import EVENTS, enforced_access, names_of
 from ..resolve.annotations.routes import START_HOOKS
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
-from ..verify.access_table import slot_names
 from . import values as v
 from .copies import Copy, CopyFinder
 from .evaluator import Evaluator

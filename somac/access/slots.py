@@ -9,11 +9,11 @@ from ..frontend.declarations.foreign_keys import CASCADE, KEY, foreign_keys
 from ..frontend.declarations.policies import READ, WRITES
 from ..frontend.declarations.tenant_slots import has_members_policy
 from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import RowPolicy, policies_of, restricting
 from ..resolve.access.tenants import tenant_of
 from ..resolve.code.effects import effects_of
 from ..typecheck import infer
-from ..verify.access_table import slot_names
 from . import values as v
 from .evaluator import Evaluator
 from .table import Entry, Reason, fingerprint

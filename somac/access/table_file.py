@@ -1,4 +1,4 @@
-"""The access file in format 2: the table that a project has reviewed and committed.
+"""The access file: the table that a project has reviewed and committed.
 
 It has no line numbers and no totals. Its fingerprints come last, so that reviewers can skip them.
 """
@@ -16,8 +16,6 @@ from typing import Any
 from somart.core.base.text_decoding import decode_text
 
 from ..input_files import access_path
-from ..verify.access_file import labelled_table
-from ..verify.access_table import AccessTable
 from .slots import OPERATIONS
 from .table import FINGERPRINT_LENGTH, Entry, Table
 
@@ -86,7 +84,7 @@ def _pair(name: str, text: str) -> str:
     return f"{_key(name)} = '{text}'"
 
 
-def read_access_file(program: str | Path) -> Table | AccessTable | None:
+def read_access_file(program: str | Path) -> Table | None:
     """Return a program's recorded table, or None if it has no file. Raises InvalidAccessFile."""
     path = access_path(program)
     try:
@@ -97,9 +95,14 @@ def read_access_file(program: str | Path) -> Table | AccessTable | None:
         version = document.get("format")
         if isinstance(version, int) and version > FORMAT:
             raise NewerAccessFile(f"{path} has format {version}; upgrade Soma")
-        if version not in (1, FORMAT):
+        if version == 1:
+            raise InvalidAccessFile(
+                f"{path} has format 1, which is no longer checked; run `{WRITE_COMMAND}` and review"
+                " the result"
+            )
+        if version != FORMAT:
             raise ValueError(f"it lacks the line `format = {FORMAT}`")
-        return labelled_table(document) if version == 1 else _table(document)
+        return _table(document)
     except FileNotFoundError:
         return None
     except OSError as error:

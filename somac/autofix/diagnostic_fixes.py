@@ -13,7 +13,7 @@ def fix_of(found: Diagnostic) -> tuple[str, Fix]:
     """Return the path of a diagnostic's file, and its edits as a fix."""
     assert found.span is not None
     path, line = found.span.source.path, found.span.line
-    return path, Fix("edition", f"rewrote {path}:{line}: {found.message}", line, found.edits)
+    return path, Fix("rewrite", f"rewrote {path}:{line}: {found.message}", line, found.edits)
 
 
 def _extent(fix: Fix) -> tuple[int, int]:

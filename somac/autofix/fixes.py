@@ -13,7 +13,7 @@ from somart.core.base.lazy_dataclass import Frozen
 from ..check.names.duplicate_declarations import signatures
 from ..check.types.declared_types import misspellings
 from ..frontend import nodes as n
-from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections
+from ..frontend.program import Program, handlers_of, sections
 from ..frontend.syntax.lexer import ScanResult, Token, scan
 from ..frontend.syntax.printer import params_text
 from ..frontend.text_edits import Edit
@@ -35,7 +35,7 @@ def find_fixes(program: Program) -> tuple[Fix, ...]:
     table = property_table(program)
     found = list(_misspelt_types(program))
     for cell in program.all_cells:
-        if cell.kind in LIVE_KINDS and cell.span.source is program.source:
+        if cell.kind == "cell" and cell.span.source is program.source:
             found.extend(_duplicate_signals(cell, scanned))
             found.extend(_contradictions(cell, table, scanned))
             found.extend(_missing_handlers(cell))
@@ -56,11 +56,10 @@ def _misspelt_types(program: Program) -> Iterator[Fix]:
 
 
 def _missing_handlers(cell: n.Cell) -> Iterator[Fix]:
-    kinds = ("signal",)
     known = set(handlers_of(cell))
     layout = CellLayout(cell)
-    for declared in signatures(cell, *kinds):
-        if declared.kind == "await" or declared.name in known:
+    for declared in signatures(cell, "signal"):
+        if declared.name in known:
             continue
         known.add(declared.name)
         params = params_text(declared.params)
@@ -69,7 +68,7 @@ def _missing_handlers(cell: n.Cell) -> Iterator[Fix]:
             "missing_handler",
             f"added handler: {head} {{ ... }}",
             declared.span.line,
-            (layout.section(head, 'return map("status", "ok")'),),
+            (layout.section(head, 'fail(501, "not implemented")'),),
         )
 
 

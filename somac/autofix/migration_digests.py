@@ -19,7 +19,7 @@ def digest_fixes(before: Program, after: Program) -> Iterator[tuple[str, Fix]]:
     for name, (migration, digests) in _migrations(after).items():
         if digests and name in earlier and (old := earlier[name][1][0]) not in digests:
             edit, span = _annotation(migration, f'same("{digests[0]}", "{old}")'), migration.span
-            yield span.source.path, Fix("edition", f"kept the digest of {name}", span.line, (edit,))
+            yield span.source.path, Fix("rewrite", f"kept the digest of {name}", span.line, (edit,))
 
 
 def _migrations(program: Program) -> Mapping[str, tuple[n.Migration, list[str]]]:

@@ -15,10 +15,10 @@ from ..check.names.name_errors import undefined_names
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.operators import COMPARISONS
-from ..frontend.editions import negates_all
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..frontend.syntax.foreign_syntax import code_only, respelled_number
+from ..frontend.syntax.negation import negates_all
 from ..frontend.text_edits import Edit, apply_edits
 from ..load import load_text
 from ..manifest import Manifest

@@ -68,10 +68,6 @@ class CheckContext(Frozen):
         return property_table(self.program)
 
     @cached_property
-    def checkers(self) -> tuple[n.Cell, ...]:
-        return ()
-
-    @cached_property
     def handler_names(self) -> frozenset[str]:
         """The handler names of all cells, including interior cells."""
         return frozenset(h for cell in self.program.all_cells for h in handlers_of(cell))
@@ -121,10 +117,7 @@ def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
 
 
 def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix: str) -> Diagnostic:
-    """Return the error `code`, or the warning with its number for a case that 0.2 accepted.
-
-    `frontend.editions.under_edition` makes such a warning an error in newer editions.
-    """
+    """Return the error `code`, or the warning with its number."""
     if is_error:
         return error(code, "other", message, node, fix)
     return warning(f"W{code[1:]}", message, node, fix)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import under_edition
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
@@ -42,8 +41,9 @@ from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
 from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
-from .names.unknown_annotations import check_annotations, check_definitions
+from .names.unknown_annotations import check_annotations
 from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
+from .severity import graded
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
@@ -63,7 +63,7 @@ from .types.literal_types import check_values
 from .types.sum_types import check_sum_types
 from .types.time_units import check_time_units
 from .types.type_advice import check_type_misuse
-from .types.type_errors import check_optional_chaining, with_type_errors
+from .types.type_errors import with_type_errors
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
@@ -105,7 +105,6 @@ CELL_PASSES: tuple[CellPass, ...] = (
 
 PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_verify_config,
-    check_definitions,
     check_types,
     check_constraints,
     check_former_names,
@@ -150,7 +149,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_type_misuse,
     check_confusable_syntax,
     check_state_comparisons,
-    check_optional_chaining,
     check_ambiguous_names,
     check_visibility,
     check_helper_calls,
@@ -216,8 +214,8 @@ class Checker:
         if is_complete and context.warns:
             lost = without_listed_names(context, lost_types(program))
         reported = without_consequences(with_type_errors(reported, context, lost), context)
-        reported = [under_edition(d, program.edition) for d in reported]
-        traps = (under_edition(d, program.edition) for d in unreported_traps(reported, context))
+        reported = [graded(d) for d in reported]
+        traps = (graded(d) for d in unreported_traps(reported, context))
         in_steps = worded_in_steps(program, (*reported, *traps))
         worded = (
             without_tenant_handlers(program, with_written_names(program, d)) for d in in_steps
@@ -232,9 +230,3 @@ def _run_passes(context: CheckContext) -> Iterator[Diagnostic]:
         yield from check_cell(cell, context)
     for find in PROGRAM_PASSES:
         yield from find(context)
-
-
-def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
-    """Return the errors that keep a program with an edition from running. From 2028, all do."""
-    diagnostics = check(program, manifest, warns=False)
-    return tuple(one for one in diagnostics if one.severity is Severity.ERROR)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ..frontend.diagnostic_renderer import render
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import MANIFEST
+from ..frontend.manifest_file import MANIFEST
 from ..frontend.source import NOWHERE, Source
 
 _UNREADABLE_MANIFEST = "E270"

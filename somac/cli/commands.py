@@ -138,7 +138,7 @@ def run(
         caller = stated_user(user, role, claims, anonymous)
     store = Database(database, key_file) if database else None
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
-    _done(run_program(program, words, signal, False, fresh, caller, store))
+    _done(run_program(program, words, signal, fresh, caller, store))
 
 
 @app.command()
@@ -158,17 +158,11 @@ def check(
 def fix(
     file: File = None,
     json: Json = False,
-    accept_changes: Annotated[
-        bool,
-        typer.Option(
-            "--accept-changes", help="Upgrade even if the listed lines change their meaning."
-        ),
-    ] = False,
 ) -> None:
-    """Apply automatic fixes, and upgrade to the latest edition."""
+    """Apply automatic fixes."""
     from .source_commands.fix import fix_program
 
-    _done(fix_program(program_path(file), json, accept_changes))
+    _done(fix_program(program_path(file), json))
 
 
 @app.command()
@@ -374,14 +368,6 @@ def deploy(
     _done(deploy(kind, program_path(file), out, force, postgres, extras))
 
 
-@app.command(hidden=True)
-def parse(files: Files = None) -> None:
-    """Check the syntax of each file."""
-    from .source_commands.check import parse_files
-
-    _done(parse_files(program_paths(files)))
-
-
 @app.command()
 def explain(
     code: Annotated[
@@ -542,7 +528,7 @@ def show(
     _done(show(address, entity, json))
 
 
-bus = _group("bus", "Inspect the bus of a running node.", hidden=True)
+bus = _group("bus", "Inspect the bus of a running node.")
 
 
 @bus.command("tail")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Any
 
 from typer.core import TyperGroup
@@ -12,12 +11,12 @@ SECTIONS = {
     "Commands": "new check test verify access run serve build",
     "Editing": "fix fmt repl lsp",
     "Documentation": "language explain doc openapi",
-    "Debugging": "simulate",
+    "Debugging": "simulate bus",
     "Deployment": "deploy migrate auth",
     "Data": "backup restore export import eval purge",
     "Operations": "top show calls cluster reshard",
 }
-"""Command names in display order. A test checks that these are the commands that are not hidden."""
+"""Command names in display order. A test checks that these are all the commands."""
 
 
 class GroupedCommands(TyperGroup):
@@ -26,11 +25,7 @@ class GroupedCommands(TyperGroup):
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write the grouped command list to the help output."""
         width = max(len(name) for name in self.commands)
-        sections = dict(SECTIONS)
-        if not sys.stdout.isatty():  # scripts read the help to learn which commands exist
-            hidden = (name for name, command in self.commands.items() if command.hidden)
-            sections["Rarely needed"] = " ".join(sorted(hidden))
-        for title, names in sections.items():
+        for title, names in SECTIONS.items():
             rows = [
                 (name.ljust(width), self.commands[name].get_short_help_str(formatter.width))
                 for name in names.split()

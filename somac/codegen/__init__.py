@@ -2,15 +2,14 @@
 
 Reading order, from the lowest layer up:
 
-1. `legacy/`: analyses that only older editions need.
-2. `naming/`: the routines of a program, and the Python name of everything.
-3. `analysis/`: what is known of a routine before it is lowered.
-4. `python/`: writes Python: lines, expressions, literals, annotations and source maps.
-5. `descriptions/`: describes parameters, responses, policies and storage to the runtime.
-6. `lowering/`: lowers statements and expressions.
-7. `cells/`: builds the classes and modules of a cell.
-8. `reuse/`: finds the cells whose code an edit cannot have changed.
-9. `generate` and `package`: whole programs, in memory or as a package.
+1. `naming/`: the routines of a program, and the Python name of everything.
+2. `analysis/`: what is known of a routine before it is lowered.
+3. `python/`: writes Python: lines, expressions, literals, annotations and source maps.
+4. `descriptions/`: describes parameters, responses, policies and storage to the runtime.
+5. `lowering/`: lowers statements and expressions.
+6. `cells/`: builds the classes and modules of a cell.
+7. `reuse/`: finds the cells whose code an edit cannot have changed.
+8. `generate` and `package`: whole programs, in memory or as a package.
 """
 
 from __future__ import annotations

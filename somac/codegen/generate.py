@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ..check.http.exposure import exposure_diagnostics
 from ..frontend import nodes as n
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -30,7 +29,6 @@ from ..resolve.web.error_messages import searched_messages
 from ..resolve.web.event_offers import restricting_offers, socket_events
 from ..resolve.web.request_uses import reads_request_url
 from .analysis.effect_analysis import EffectAnalysis
-from .analysis.reserved_keys import slots_with_any_key, slots_without_reserved_keys
 from .analysis.straight_line import StraightLineCode
 from .analysis.type_inference import TypeInference
 from .cells.cell_modules import CellFiles, CellModules, GeneratedModule, file_name
@@ -117,9 +115,7 @@ def _contexts(program: Program, manifest: Manifest) -> Callable[[], ModuleContex
     kinds = TypeInference(routines, effects, validated=manifest.serve.types != "loose")
     parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
     analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
-    listed = slots_without_reserved_keys(program, manifest)
-    any_key = slots_with_any_key(program, listed)
-    return partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
+    return partial(ModuleContext, *analyses)
 
 
 def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
@@ -145,13 +141,6 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         "reads_url": reads_request_url(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),
-        "no_broadcast": True,
-        "dashboard_token": True,
-        "warnings": tuple(
-            f"{file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
-            for one in exposure_diagnostics(program, manifest)
-            if one.span is not None
-        ),
     }
     return {name: value for name, value in fields.items() if value}
 
@@ -169,13 +158,9 @@ def _program_module(
         tests=[one.class_name for one in names if one.cell.kind == "test"],
         schema_file=_SCHEMA,
         comments=api_comments(program) if manifest.serve.docs else {},
-        edition=program.edition,
+        states_edition=manifest.states_edition,
         exposure=_exposure(program, manifest),
         has_external_calls=has_external_calls(program),
-        isolates_tests=True,
-        strict_job_status=True,
-        unique_per_handler=True,
-        needs_start_hook=True,
         settings=[setting_facts(one, program) for one in program.settings.values()],
         file_links=links_of(program),
         main_cell=next((cell.name for cell in program.live if MAIN in cell.annotations), ""),

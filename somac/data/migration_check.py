@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
 
 Judge = Callable[[Versions], Iterable[MigrationFinding]]
-Declaration = n.Memory | n.Section | n.Cell | n.Alias | n.Use | n.Protocol | Manifest
+Declaration = n.Memory | n.Section | n.Cell | n.Alias | n.Use | Manifest
 
 _STORED = (values.stored_value_findings, values.unreadable_findings)
 _IN_JOBS = (background.loop_findings, background.job_result_findings)
@@ -70,8 +70,8 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
         return *_STORED, layout.package_findings, access.credential_findings
     if issubclass(kind, n.Const | n.Alias | n.Use):
         return ()  # loading replaces them, so they are judged where they are used
-    if issubclass(kind, n.Face | n.Protocol | n.Cost | n.Rules | n.Test | n.Runtime):
-        return ()  # they concern the compiler, or a single run of a process
+    if issubclass(kind, n.Face | n.Rules | n.Test):
+        return ()  # they concern only the compiler
     assert_never(kind)
 
 

@@ -12,7 +12,6 @@ from itertools import count
 
 from msgspec import Struct
 
-from somart.core.base.editions import LATEST
 from somart.core.model.stored_types import (
     NO_OPTIONS,
     StoredField,
@@ -247,7 +246,7 @@ def schema_from(cells: Mapping[str, CellEntry]) -> Schema:
                 calls = (*outbox.calls, (_stored(path, key), size))
                 tables[f"{caller}.#outbox"] = replace(outbox, calls=calls)
     numbers = {path: cell.migrations for path, cell in cells.items() if cell.migrations}
-    return Schema(tables, types.types, handlers, (*cells,), LATEST, migrations=numbers, rules=())
+    return Schema(tables, types.types, handlers, (*cells,), "2028", migrations=numbers, rules=())
 
 
 class _TypeCollector:

@@ -12,7 +12,6 @@ from somart.core.base.units import SIZE_UNITS, format_exactly
 from somart.core.http.auth.secrets import variables_in
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
-from ..check.contracts.memory_budget import size_in_bytes
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.declarations.settings import setting_text
@@ -23,6 +22,7 @@ from ..resolve.annotations.scale_settings import (
     is_shared_slot,
     program_entries,
     scale_of,
+    size_in_bytes,
 )
 from ..resolve.annotations.slot_annotations import slot_annotations
 

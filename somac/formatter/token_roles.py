@@ -161,7 +161,7 @@ class _RoleAssigner:
             index -= 1
         self.marks.routes.add(index)
 
-    def section(self, node: n.Face | n.Interior | n.Runtime) -> None:
+    def section(self, node: n.Face | n.Interior) -> None:
         self.begin(tuple(children(node)))
 
     # --- Statements and expressions ---------------------------------------------------------------
@@ -257,13 +257,6 @@ class _RoleAssigner:
             opener = self.at[node.span.start] + 2
             self.marks.types.update((opener, opener + len(node.type_params) + 1))
 
-    def protocol(self, node: n.Protocol) -> None:
-        brace = self.brace(node)
-        self.marks.bodies.add(brace)
-        self.begin(node.messages)
-        inside = self.inside(brace)
-        self.marks.entries.update(i for i in inside if self.words[i : i + 2] == ["roles", ":"])
-
     def memory(self, node: n.Memory) -> None:
         self.marks.lines.add(self.brace(node))
         self.begin(node.slots)
@@ -328,17 +321,6 @@ class _RoleAssigner:
         if isinstance(node, n.Scale):
             start, end = self.at[node.span.start], self.after[node.span.end]
             self.marks.tight.update(i for i in range(start, end) if self.glued(i))
-
-    def cost(self, node: n.Cost) -> None:
-        brace = self.brace(node)
-        self.marks.rows.add(brace)
-        inside = self.inside(brace)
-        self.marks.entries.update(i for i in inside if self.words[i + 1] == ":")
-
-    def given(self, node: n.Given) -> None:
-        end = self.after[node.span.end] - 1
-        if self.words[end] == "}":
-            self.marks.lists.add(self.tokens.partner[end])
 
     def every(self, node: n.Every) -> None:
         if node.calendar is not None:

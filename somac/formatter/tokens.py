@@ -65,13 +65,13 @@ _OPTION = re.compile(
 
 
 def _with_options(module: n.Module, scanned: ScanResult) -> list[Token]:
-    """Return the tokens, merging each agent option value into one so that it stays verbatim."""
+    """Return the tokens, with one for the value of each cell option, which stays verbatim."""
     ends: dict[int, int] = {}
     for cell in walk(module, lambda node: isinstance(node, n.Module | n.Cell | n.Interior)):
-        if isinstance(cell, n.Cell) and cell.agent_options:
+        if isinstance(cell, n.Cell) and cell.options:
             first = scanned.clean.index("[", cell.name_span.end) + 1
             found = (m for m in _OPTION.finditer(scanned.clean, first, cell.span.end) if m[1])
-            for _, option in zip(cell.agent_options, found, strict=False):
+            for _, option in zip(cell.options, found, strict=False):
                 ends[option.start(1)] = option.end(1)
     if not ends:
         return scanned.tokens

@@ -39,7 +39,7 @@ class Diagnostic(Frozen):
     notes: tuple[str, ...] = ()
     counted: bool = True
     foreign: bool = False  # it explains an idiom of another language
-    edits: tuple[Edit, ...] = ()  # what `soma fix` changes in the file to keep the meaning in 2028
+    edits: tuple[Edit, ...] = ()  # what `soma fix` changes in the file
     has_own_label: bool = False  # its message begins with a mark that replaces the severity
     unknown_name: str = ""
     suggestion: str | None = None  # the known name that an editor offers in its place

@@ -32,7 +32,7 @@ class ContestedName(NamedTuple):
 
 @dataclass
 class Imports:
-    """The imports of a program. An edition without file scopes has an empty one."""
+    """The imports of a program. It is empty if no name depends on them."""
 
     files: dict[Source, dict[str, list[Source]]] = field(default_factory=dict)
     """For each file, those that it imports, by the name that qualifies their declarations."""

@@ -813,20 +813,12 @@ class After(Node):
 
 
 class Signature(Node):
-    """A `signal`, `await` or `tool` declaration in a face."""
+    """A `signal` or `await` declaration in a face."""
 
     kind: str
     name: str
     params: tuple[Param, ...]
     returns: TypeRef | None = None
-    capabilities: tuple[tuple[str, tuple[str, ...]], ...] = ()
-    description: str | None = None
-
-
-class Given(Node):
-    name: str
-    type: TypeRef
-    constraints: tuple[Constraint, ...] = ()
 
 
 class Promise(Node):
@@ -837,27 +829,11 @@ class Promise(Node):
 
 
 class Face(Node):
-    declarations: tuple[Signature | Given | Promise, ...]
+    declarations: tuple[Signature | Promise, ...]
 
 
 class Interior(Node):
     cells: tuple[Cell, ...]
-
-
-class Connect(Node):
-    """A signal connection, `connect A.sig -> B`."""
-
-    cell: str
-    signal: str
-    target: str
-
-
-class Start(Node):
-    cell: str
-
-
-class Runtime(Node):
-    entries: tuple[Emit | Connect | Start | Stmt, ...]
 
 
 class ScaleEntry(Node):
@@ -874,12 +850,6 @@ class ScaleEntry(Node):
 
 class Scale(Node):
     entries: tuple[ScaleEntry, ...]
-
-
-class Cost(Node):
-    """A `cost` section, with the keys `tokens` (a count), `latency` (milliseconds) and `usd`."""
-
-    entries: tuple[tuple[str, int | float], ...]
 
 
 class VariantDecl(Node):
@@ -911,21 +881,6 @@ class RecordFields(Node):
     partial: bool = False
 
 
-class NameRule(Node):
-    """A `contradicts`, `implies`, `requires`, `matches` or `mutex_group` rule with its names."""
-
-    kind: str
-    names: tuple[str, ...]
-
-
-class CheckRule(Node):
-    body: Block
-
-
-class NativeRule(Node):
-    text: str
-
-
 class Assert(Node):
     value: Expr
 
@@ -940,7 +895,7 @@ class PropertyTest(Node):
     ensures: Expr
 
 
-Rule = NameRule | CheckRule | NativeRule | Assert | PropertyTest
+Rule = Assert | PropertyTest
 
 
 class Rules(Node):
@@ -1160,12 +1115,10 @@ Section = (
     | Interior
     | Handler
     | Rules
-    | Runtime
     | Machine
     | Every
     | After
     | Scale
-    | Cost
     | Variants
     | RecordFields
     | DataRule
@@ -1183,13 +1136,13 @@ class ScenarioHelper(Handler):
 
 
 class Cell(Node):
-    """A cell. `kind` is cell (plain), agent, type, property, checker, backend, builtin or test."""
+    """A cell. `kind` is cell (plain), type or test."""
 
     kind: str
     name: str
     sections: tuple[Section, ...]
     type_params: tuple[str, ...] = ()
-    agent_options: tuple[tuple[str, str], ...] = ()
+    options: tuple[tuple[str, str], ...] = ()
     name_span: Span = field(default=NOWHERE, compare=False, repr=False)
     was: Was | None = None
     annotations: tuple[Annotation, ...] = ()  # `user` and `role(admin)`; the first has no names
@@ -1198,21 +1151,6 @@ class Cell(Node):
     def is_test_file(self) -> bool:
         """Whether this cell holds the top-level tests of a file, whose path is then its name."""
         return self.kind == "test" and not self.name.isidentifier()
-
-
-class Message(Node):
-    """One step of a protocol, `a -> b: msg(x, y)`."""
-
-    sender: str
-    receiver: str
-    name: str
-    args: tuple[str, ...]
-
-
-class Protocol(Node):
-    name: str
-    roles: tuple[tuple[str, str], ...]
-    messages: tuple[Message, ...]
 
 
 class Use(Node):
@@ -1228,7 +1166,6 @@ class Module(Node):
 
     uses: tuple[Use, ...]
     cells: tuple[Cell, ...]
-    protocols: tuple[Protocol, ...] = ()
     consts: tuple[Const, ...] = ()
     tests: tuple[Test, ...] = ()
     settings: tuple[Setting, ...] = ()

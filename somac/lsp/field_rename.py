@@ -81,9 +81,7 @@ def _checked(program: Program, changes: Changes) -> Program:
     texts = {
         Path(s.path).resolve(): apply_edits(s.text, _edits(s, changes)) for s in program.sources
     }
-    loaded = load_text(
-        texts[Path(path).resolve()], path, texts, program.edition, parser=cached_parse
-    )
+    loaded = load_text(texts[Path(path).resolve()], path, texts, parser=cached_parse)
     manifest, changed = load_manifest(path)[0], loaded.program
     after = loaded.diagnostics if changed is None else check(changed, manifest)
     added = Counter(map(_identity, after)) - Counter(map(_identity, check(program, manifest)))

@@ -18,7 +18,6 @@ CACHED_CHARACTERS = 2_000_000
 
 class _Entry(NamedTuple):
     text: str
-    edition: str | None
     tree: Any  # encoded, or None if the file has errors
     diagnostics: tuple[Diagnostic, ...]
 
@@ -41,18 +40,18 @@ class ParseCache:
         self._entries: dict[str, _Entry] = {}  # by path, least recently used first
         self._lock = threading.Lock()
 
-    def parse(self, source: Source, edition: str | None = None) -> ParseResult:
+    def parse(self, source: Source) -> ParseResult:
         """Return what `parse` would, without parsing if the file is unchanged."""
         entry = self._entries.get(source.path)
         # A tree that is too deep to be decoded or encoded is parsed each time.
-        if entry is not None and (entry.text, entry.edition) == (source.text, edition):
+        if entry is not None and entry.text == source.text:
             self._store(source.path, entry)
             with suppress(RecursionError):
                 return entry.result_for(source)
-        result = parse(source, edition=edition)
+        result = parse(source)
         with suppress(RecursionError):
             tree = encoded(result.module)
-            self._store(source.path, _Entry(source.text, edition, tree, result.diagnostics))
+            self._store(source.path, _Entry(source.text, tree, result.diagnostics))
         return result
 
     def _store(self, path: str, entry: _Entry) -> None:

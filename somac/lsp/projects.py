@@ -33,7 +33,7 @@ def load_entry(path: str, unsaved: Mapping[Path, str]) -> LoadResult | None:
 
 
 def load_module(path: str, unsaved: Mapping[Path, str]) -> LoadResult:
-    """Load only a file and its imports, with the root and edition of its project's entry."""
+    """Load only a file and its imports, with the root of its project's entry."""
     empty_main = (_entry_of(path) or Path(path)).with_name("<entry>")
     return load_text("", str(empty_main), unsaved, also=[path], parser=cached_parse)
 

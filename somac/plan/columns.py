@@ -74,11 +74,7 @@ def is_spread(found: FoundSlot) -> bool:
 
 
 class ColumnFinder:
-    """The columns of one source. `row` is one of its items, if an index can describe them.
-
-    With `exact_errors`, a query fails whenever its lambdas would fail for any row, as released
-    programs without declared types expect.
-    """
+    """The columns of one source. `row` is one of its items, if an index can describe them."""
 
     def __init__(self, code: Code, source: Source) -> None:
         self.code, self.source = code, source
@@ -90,7 +86,6 @@ class ColumnFinder:
             self.row = self._key()
         elif source.part == "list" and declared.name != "Map":
             self.row = None
-        self.exact_errors = False
         self._inlinings = QUERY_INLININGS
 
     def _key(self) -> Path | None:
@@ -284,7 +279,7 @@ class ColumnFinder:
     # --- columns ----------------------------------------------------------------------------------
 
     def column(self, path: Path) -> str:
-        """Return the text of a path's column. Only an edition validates stored variants."""
+        """Return the text of a path's column."""
         if self.is_tuple_key(path):
             return TUPLE_KEY
         kind = path.type.kind

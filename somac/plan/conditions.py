@@ -119,8 +119,6 @@ class ConditionReader:
         self._scope, self._writes = scope, writes
         self._varying = self._declared_in(scope)
         self._parts_left = QUERY_CONDITION_PARTS
-        self.late: list[n.Node] = []
-        """The comparisons that are unused only because something that may fail precedes them."""
 
     def read(self, term: Term, holds: bool = True) -> Condition:
         """Return the condition under which a term is true, or with `holds` unset, false."""
@@ -135,7 +133,7 @@ class ConditionReader:
     def _as_flag(self, term: Term, holds: bool) -> Condition:
         """Read a test that depends only on the row as a column of its own."""
         path = value_path(self._columns, term)
-        if path and path.type.kind == "Bool" and not self._may_be_unit(path.type):
+        if path and path.type.kind == "Bool" and not path.type.absence:
             return self.compare(path, q.EQUAL, term.at(n.Bool(holds)))
         return None
 
@@ -161,18 +159,13 @@ class ConditionReader:
         if (inner := self._columns.inlined(term)) is not None:
             return self.read(inner, holds)
         path = self._columns.path(term)
-        if (
-            path is not None
-            and path.type.kind == "Bool"
-            and (holds or not self._may_be_unit(path.type))
-        ):
+        if path is not None and path.type.kind == "Bool" and (holds or not path.type.absence):
             return self.compare(path, q.EQUAL, term.at(n.Bool(holds)))
         return self._call(term) if holds else None
 
     def _junction(self, needs_both: bool, left: Term, right: Term, holds: bool) -> Condition:
         first, second = self.read(left, holds), self.read(right, holds)
         if None in parts_of(first) and self._writes:
-            self.late += [right.node] if needs_both and isinstance(second, Comparison) else []
             second = None
         # An index has one range, but a bound such as `r.total > 100` can be a flag before it.
         ranges = _bounded_columns(first), _bounded_columns(second)
@@ -226,7 +219,7 @@ class ConditionReader:
             return None
         sides = path.type, self._code.types.of(right.node)
         is_total = all(
-            one.kind in ("Int", "Decimal", "String") and not self._may_be_unit(one) for one in sides
+            one.kind in ("Int", "Decimal", "String") and not one.absence for one in sides
         )
         if not holds and op in _MIRRORED and not is_total:
             return None  # with `()` or NaN, a comparison and its opposite are both false
@@ -247,17 +240,12 @@ class ConditionReader:
         if op == q.UNEQUAL:
             if q.is_computed(column):
                 return None
-            if (
-                path.type.kind == "Bool"
-                and not self._may_be_unit(path.type)
-                and isinstance(value, n.Bool)
-            ):
+            if path.type.kind == "Bool" and not path.type.absence and isinstance(value, n.Bool):
                 return Comparison(column, q.EQUAL, operand.at(n.Bool(not value.value)))
             other = self._code.types.of(operand.node)
             is_countable = path.type.kind == other.kind in ("String", "Int") and not other.absence
             is_known = path.type.dynamic or (is_countable and self._columns.source.part != "keys")
-            is_usable = bool(is_known)
-            return Comparison(column, op, operand) if is_usable else None
+            return Comparison(column, op, operand) if is_known else None
         if column == q.TUPLE_KEY:
             is_usable = op != q.IN and all(one.kind != "Variant" for one in path.type.parts)
         else:
@@ -265,10 +253,6 @@ class ConditionReader:
         found = Comparison(column, op, operand) if is_usable else None
         is_by_name = path.type.kind == "Variant" and not self._columns.enum(path)
         return junction("&&", [found, None]) if is_by_name else found
-
-    def _may_be_unit(self, declared: t.Type) -> bool:
-        """Without an edition, nothing keeps `()` out of a declared type."""
-        return bool(declared.absence)
 
     def _constant_of(self, term: Term) -> n.Node:
         inner = self._columns.inlined(term) if isinstance(term.node, n.Name) else None
@@ -283,7 +267,7 @@ class ConditionReader:
         at, signs = names.index(value.name), "<>" if op == q.UNEQUAL else op
         groups = {"<": names[:at], "=": [value.name], ">": names[at + 1 :]}
         values: list[n.Expr] = [n.Name(name) for sign in signs for name in groups.get(sign, ())]
-        values += [n.Unit()] if op == q.UNEQUAL and self._may_be_unit(path.type) else []
+        values += [n.Unit()] if op == q.UNEQUAL and path.type.absence else []
         return self.compare(path, q.IN, operand.at(n.ListLit(tuple(values))))
 
     def _tuples(
@@ -315,11 +299,11 @@ class ConditionReader:
         path = value_path(self._columns, left)
         if path is None or beyond is None:
             return None
-        is_optional = path.type.dynamic or self._may_be_unit(path.type)
+        is_optional = path.type.dynamic or path.type.absence
         if op == "<" and is_optional:
             beyond = junction("||", [beyond, self.compare(path, q.EQUAL, unit)])
         operand = self._code.types.of(right.node)
-        if not (operand.dynamic or operand.kind == "Unit" or self._may_be_unit(operand)):
+        if not (operand.dynamic or operand.kind == "Unit" or operand.absence):
             return beyond
         present = self.compare(path, q.UNEQUAL, unit) if is_optional else True
         is_unit = n.Binary("==", cast("n.Expr", right.node), n.Unit())

@@ -115,7 +115,7 @@ class ProgramCosts:
             cost |= of_job.of_call(instance, ())[0]
         if rights.may_be_system(body):
             cost |= self.of_system.of_call(instance, ())[0]
-        # With an edition, a node first needs the migration fence, which is usually cached.
+        # A node first needs the migration fence, which is usually cached.
         if cost.round_trips:
             cost += Cost(ZERO, ONE)
         cost += self._chosen_limits(body, cost.rows) + self._sent_files(body)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
-from ..frontend.program import LIVE_KINDS, Program
+from ..frontend.program import Program
 from ..resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body
@@ -42,7 +42,7 @@ def read_plan(program: Program, body: Body) -> r.Terms | str:
 
 
 def _uses_database(program: Program, body: Body) -> bool:
-    return body.cell.kind in LIVE_KINDS and any(
+    return body.cell.kind == "cell" and any(
         is_shared_slot(program, *read.slot) if read.slot else is_shared(program, read.body.cell)
         for read, _ in pipelines_of(program).code.effects.reached(
             body, READING | Effect.WRITE_SLOT | Effect.STATE
@@ -57,7 +57,7 @@ def _obstacle(program: Program, body: Body) -> str:
         return f"it writes '{slot[1].name}'" if slot else f"it uses `{operation.name}`"
     if any(use.name in ROW_STREAMS for use, _ in effects.reached(body, Effect.ENVIRONMENT)):
         return "it streams its rows"
-    if is_outside(body) or (body.handler and "record" in body.handler.annotations):
+    if is_outside(body):
         return f"it is marked [{'outside' if is_outside(body) else 'record'}]"
     for slot in (read.slot for read, _ in effects.reached(body, READING)):
         if slot and slot_annotations(program, slot[1]).evicts:

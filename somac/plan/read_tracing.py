@@ -467,8 +467,8 @@ class _Frame:
         build, value = self._build, self.value(key)
         is_name = self._equal(value, build.constant(field))
         computed = self._code.types.facts.computed_names.get(id(key))
-        wire = computed.accepted.get(field, field) if computed else field
-        if computed is None or wire in computed.accepted:  # a declared name wins
+        wire = computed.wire_names.get(field, field) if computed else field
+        if computed is None or wire in computed.wire_names:  # a declared name wins
             return is_name
         is_wire_name = self._equal(value, build.constant(wire))
         return build.negated(build.all_of(build.negated(is_name), build.negated(is_wire_name)))

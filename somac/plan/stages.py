@@ -171,7 +171,6 @@ class Stage(NamedTuple):
     condition: Condition = None
     keys: tuple[tuple[SortKey, q.Columns], ...] = ()
     options: Mapping[str, object] = {}
-    late: tuple[n.Node, ...] = ()
     choices: Mapping[str, q.Columns] = {}
     before_maps: bool = False
     stored: StoredFold | None = None
@@ -331,8 +330,7 @@ class StageBuilder:
         condition = test and reader.read(test, holds=call.name != "all")
         if call.proposes:
             return self._candidates(condition)
-        late = tuple(reader.late) if condition is None else ()
-        stage = stage._replace(condition=condition, ends=bool(stage.ends), late=late)
+        stage = stage._replace(condition=condition)
         if not (test and None in parts_of(condition) and isinstance(self._row, Path)):
             return stage
         holds = call.name != "all"
@@ -355,7 +353,6 @@ class StageBuilder:
         return stage._replace(condition=junction("&&", [*parts, None]), options={"column": column})
 
     def _may_join(self, scope: Term) -> bool:
-        """Only an edition validates the keys in rows, and lists all keys that a lookup finds."""
         reads = self._code.effects_in(scope.body, scope.node)
         # The bound of a query on a slot with a capacity leaves no room for a second attempt.
         is_small = slot_annotations(self._code.program, self._columns.source.slot[1]).has_capacity
@@ -464,9 +461,9 @@ class StageBuilder:
         if not choices.is_complete:
             return []
         name = self._types.facts.computed_names.get(id(key))
-        if name is None or not name.is_enforced:
+        if name is None:
             return list(choices.values)
-        fields = [declared_field(name.builtin, value, name.accepted) for value in choices.values]
+        fields = [declared_field(name.builtin, value, name.wire_names) for value in choices.values]
         # Any other name fails before a row is read.
         return list(dict.fromkeys(field for field in fields if field is not None))
 

@@ -63,7 +63,7 @@ class _SubstringReader(ConditionReader):
         if name not in _TESTS or len(args) != 2 or not self.is_invariant(term.at(args[1])):
             return None
         path = self._columns.path(term.at(args[0]))
-        if path is None or not _is_stored_text(path) or self._may_be_unit(path.type):
+        if path is None or not _is_stored_text(path) or path.type.absence:
             return None
         return Comparison(self._columns.column(path), q.SUBSTRING, term.at(args[1]))
 

@@ -89,8 +89,6 @@ RUN_RESOURCES = 60_000_000
 """The resources of one run for all attempts with lemmas, apart from those of required proofs."""
 RESOURCES_PER_HANDLER = 200_000
 """The same for each handler of a large program."""
-LABEL_RESOURCES = 8_000_000
-"""The resources of a short run for the comparison with an access file of format 1."""
 THOROUGH_FACTOR = 5
 """The multiple of the budget of a run for `--strict` and `--thorough`."""
 LEMMAS_SHARE = 0.75

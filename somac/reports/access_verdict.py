@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -16,23 +15,25 @@ from ..frontend.program import Program
 from ..frontend.source import Source, Span
 from ..input_files import access_path
 from ..manifest import Manifest
+from ..resolve.access.entry_names import route_name, slot_names
 from ..resolve.access.policies import RowPolicy, policies_of
 from ..resolve.access.policy_gaps import bypassing_routes
 from ..resolve.access.rights import client_handlers
 from ..resolve.access.unchecked_code import unchecked_operations
 from ..resolve.code.bodies import Body
-from ..verify.access_table import AccessTable, route_name, slot_names
-from ..verify.logic.model_cache import ModelCache
 from ..verify.results.findings import INCONCLUSIVE, PROVED, VIOLATED, Finding, VerdictKind
 from ..verify.results.report import VerifyReport
-from .access_labels import FIX, LOSS_FIX
 
 if TYPE_CHECKING:
     from .policy_verdicts import ShownAccess
 
 _NO_FILE = f"no access table is recorded; after `{WRITE_COMMAND}`, wider access fails `verify`"
 _REVIEW = f"review the change and, if it is intended, record it with `{WRITE_COMMAND}`"
-_FIXES = {Kind.WIDER: FIX, Kind.CHANGED: _REVIEW, Kind.NARROWER: LOSS_FIX}
+_FIXES = {
+    Kind.WIDER: f"restrict it or, if it is intended, record it with `{WRITE_COMMAND}`",
+    Kind.CHANGED: _REVIEW,
+    Kind.NARROWER: f"run `{WRITE_COMMAND}`, or that access could return unnoticed",
+}
 _SHOWN = "no policy is wider; guards, bypasses and copies are unchanged or narrower"
 _ASSUMED = (
     "only handlers write the rows; Python code, and the reads and writes of timers, operators and"
@@ -51,17 +52,12 @@ class AccessReview:
         self._changes: list[Change] | None = None
         self._problem = ""
         try:
-            recorded = read_access_file(program.source.path)
+            self._table = read_access_file(program.source.path)
         except InvalidAccessFile as error:
             self._problem = str(error)
-            return
-        if isinstance(recorded, AccessTable):
-            self._problem = f"{self._path.name} has format 1: run `soma access --write`"
-        else:
-            self._table = recorded
 
-    def decide(self, manifest: Manifest, cache: ModelCache | None, limit: float = math.inf) -> None:
-        """Compare the program with its file. The `limit` is the budget for one with labels."""
+    def decide(self, manifest: Manifest) -> None:
+        """Compare the program with its file."""
         if self._table:
             current = table_of(self._program, manifest)
             self._changes = changes_since(self._table, current, self._program, manifest)
@@ -90,8 +86,7 @@ class AccessReview:
 
     def routes_around(self, policy: RowPolicy) -> list[str]:
         """Return the routes that may exceed the policies for an operation of this one."""
-        routes = None
-        return bypassing_routes(self._program, policy) if routes is None else routes
+        return bypassing_routes(self._program, policy)
 
     # --- The verdict ------------------------------------------------------------------------------
 
@@ -138,7 +133,9 @@ class AccessReview:
         )
         for change in (x for x in changes if x.kind is Kind.NARROWER):
             sentence = f"{self._path.name} allows more than the program: {change.sentence}"
-            yield Finding("warning", sentence, counted=False, remarks=(("fix", LOSS_FIX),))
+            yield Finding(
+                "warning", sentence, counted=False, remarks=(("fix", _FIXES[Kind.NARROWER]),)
+            )
 
     @property
     def notes(self) -> list[str]:

@@ -24,7 +24,7 @@ def with_unknown_names(
 ) -> VerifyReport:
     """Make each rule fail in which, or in whose helpers, `checked` reports an unknown name.
 
-    Where that is only a warning, as for a field without an edition, the rule is inconclusive.
+    Where that is only a warning, the rule is inconclusive.
     """
     if not has_properties(program, manifest):
         return report

@@ -1,6 +1,6 @@
 """The order of work on rules, policies, liveness and access, and the budget that they share.
 
-1. The access table is compared. A file of format 1 has a small budget of its own.
+1. The access table is compared.
 2. Each rule, policy and liveness property is attempted without lemmas, beside a short search.
 3. The open rules get lemmas and hints, while the search for them goes on.
 4. The open policies and liveness properties get lemmas, and those of the rules.
@@ -14,7 +14,6 @@ the budget is used up. Only a proof that the program requires has no budget.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
@@ -24,7 +23,6 @@ from typing import TYPE_CHECKING
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..prove.budget import WorkBudget
-from ..prove.limits import LABEL_RESOURCES
 from ..reports.access_verdict import AccessReview
 from ..reports.verdicts import with_findings, with_policies
 from ..resolve.access.policies import policies_of
@@ -60,7 +58,7 @@ def with_verdicts(
     access = AccessReview(ruled)
     if options.selection == EVERYTHING and not (errors or options.trusts_proofs):
         progress.begin(Stage.ACCESS)
-        access.decide(manifest, options.cache, _label_resources(ruled, manifest, options))
+        access.decide(manifest)
         for finding in access.findings()[:1]:
             if finding.status == "fail":
                 progress.note(finding.prop, finding.verdict)
@@ -74,12 +72,6 @@ def with_verdicts(
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     return _Run(ruled, manifest, options, progress, access, liveness).verdicts(report, is_complete)
-
-
-def _label_resources(program: Program, manifest: Manifest, options: RunOptions) -> float:
-    """Only a short run may leave the comparison with an access file of format 1 unfinished."""
-    is_limited = options.has_short_searches and run_resources(program, manifest, options) < math.inf
-    return LABEL_RESOURCES if is_limited else math.inf
 
 
 def _has_liveness(report: VerifyReport, manifest: Manifest) -> bool:

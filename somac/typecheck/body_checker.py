@@ -62,7 +62,6 @@ class BodyChecker:
         self._id_type = id_type  # of `_id`, unless that is a String
         self.context, self.flow, self.narrowing = context, context.flow, context.narrowing
         context.infer, context.apply, context.call_lambda = self.infer, self.apply, self.call_lambda
-        self._has = context.has
         self._depth = 0
         self._loops: list[_Loop] = []
         self._returned: list[n.Node] | None = None  # the early results of the enclosing lambda
@@ -94,7 +93,7 @@ class BodyChecker:
             self._discard(body.root)
         self.infer(body.root)
         if not isinstance(body.root, n.Block):
-            context.condition(body.root, by_truthiness=False)
+            context.condition(body.root)
         self._check_result(body.root)
         self._suspensions.check_undos()
         context.report_lost_types()
@@ -182,7 +181,7 @@ class BodyChecker:
         An exact quotient of Ints stays an Int until it is given to a declared Float.
         """
         context = self.context
-        if not is_widened(context.declarations, found) or found.quotient:
+        if not is_widened(found) or found.quotient:
             return found
         for leaf, kind in context.results(node):
             if kind.may_be_int:
@@ -252,17 +251,13 @@ class BodyChecker:
         context, value = self.context, node.value
         found = self.infer(value)
         before, wanted = self._assigned_variable(node)
-        divisor = found if node.op == "/=" else None
         if node.op != "=":
-            context.untested.add(before.cause)
             if before.absence is Absence.CHECKED or before.kind == "Unit":
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")
             right = context.present(value, f"`{node.op}`")
             context.facts.operands[id(node)] = before
             found = operators.arithmetic(context, node, node.op[0], before.present, right)
-        elif isinstance(value, n.Binary) and (value.op, value.left) == ("/", n.Name(node.name)):
-            divisor = context.type(value.right)
         if wanted is not None:
             context.facts.annotations[id(node)] = wanted
             how = Conversion(Action.CHECK, wanted, f"variable '{node.name}'")
@@ -372,8 +367,8 @@ class BodyChecker:
 
     def _constraint(self, node: n.Node) -> None:
         """Type the condition of a `require`, which is compared with `true`."""
-        found = self.infer(node)
-        self.context.condition(node, by_truthiness=found.kind == "Bool")
+        self.infer(node)
+        self.context.condition(node)
 
     def _ensure(self, node: n.Ensure) -> Type:
         self._test(node.condition)
@@ -462,7 +457,7 @@ class BodyChecker:
         if found.kind in t.MAPS:
             key = members.listed_key(self.context, iterable, found)
             return t.shape({"key": key, "value": found.element}, name=found.name and "entry")
-        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes")))
+        scalars = (*t.NUMBERS, "Bool", "Variant", "Bytes")
         if found.declared and found.kind in scalars:
             message = f"`for` takes a List, a Map or a String, got {found}"
             return self.context.reject(iterable, message, "to count, write `range(0, n)`")
@@ -502,9 +497,7 @@ class BodyChecker:
             iteration()
             self._loops.pop()
             changed = self.flow.merge([{}, *loop.exits, self.flow.undo(loop.mark)])
-            if not any(
-                id(node) not in var.loops if isinstance(var, Var) else True for var in changed
-            ):
+            if not any(not isinstance(var, Var) or id(node) not in var.loops for var in changed):
                 break
         return loop.breaks
 
@@ -618,7 +611,7 @@ class BodyChecker:
         items = [self.infer(item) for item in node.items]
         found = list_literal(items)
         is_mixed = found.element.dynamic and bool(t.join_all(items).members)
-        is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
+        is_tuple = is_mixed or node.is_tuple
         found = t.tuple_of(items) if is_tuple else found
         if is_mixed and found.parts and any(one.kind == "Record" for one in items):
             # As `Any`, a scalar among the records would give `()` for each of their fields.
@@ -627,7 +620,7 @@ class BodyChecker:
 
     def _not(self, node: n.Not) -> Type:
         self.infer(node.operand)
-        self.context.condition(node.operand, by_truthiness=False)
+        self.context.condition(node.operand)
         return t.BOOL
 
     def _string(self, node: n.Str) -> Type:

@@ -23,7 +23,6 @@ from somart.core.values.response_marker import response_property
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.constant_types import FieldDefault, NotConstant
-from ..frontend.expansion.decimals import BUILTIN, has_decimals
 from ..frontend.program import Program, sections
 from ..resolve.stored.runtime_types import runtime_type
 from ..resolve.stored.type_facts import codecs_for
@@ -53,9 +52,7 @@ def _program_of(constant: n.Expr, program: Program) -> Program:
         for cell in program.all_cells
         if cell.kind == "type" or cell.name in program.records
     )
-    # Without an edition, `Decimal` is a type only in a program that calls `decimal`.
-    calls = [n.Call(BUILTIN, (n.Int(0),), span=span)] if has_decimals(program) else []
-    body = n.Block(tuple(n.ExprStmt(value, span=span) for value in (*calls, constant)), span=span)
+    body = n.Block((n.ExprStmt(constant, span=span),), span=span)
     cell = n.Cell(
         "cell", "_Constant", (n.Handler("_constant", (), (), body, span=span),), span=span
     )

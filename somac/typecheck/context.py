@@ -50,13 +50,11 @@ class BodyContext:
     def __init__(self, signatures: Signatures, body: Body, facts: NodeFacts) -> None:
         self.signatures, self.body, self.facts = signatures, body, facts
         self.resolution, self.declarations = signatures.graph.resolution, signatures.declarations
-        self.has = self.declarations.has
         self.scopes = self.resolution.scopes(body)
         self.flow = Flow()
         self.narrowing = Narrowing(self.scopes, self.flow, self.declarations, self.type)
         self.mismatches: list[Mismatch] = []
         self.interpolated: set[int] = set()  # the expressions whose values only become text
-        self.untested: set[int] = set()
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results
         self.enum_groups: list[tuple[Type, str]] = []  # of `group_by` on an enum with wire names
@@ -75,10 +73,9 @@ class BodyContext:
         found: Type,
         message: str = "",
         fix: str = "",
-        by_truthiness: bool = False,
         edits: tuple[Edit, ...] = (),
     ) -> None:
-        self.add_trap(Trap(code, node, found, message, fix, by_truthiness, edits))
+        self.add_trap(Trap(code, node, found, message, fix, edits))
 
     def add_trap(self, trap: Trap) -> None:
         self.facts.traps.setdefault(id(trap.node), {})[trap.code] = trap
@@ -138,7 +135,7 @@ class BodyContext:
                 fix = "declare its type there, or pass its JSON form: `from_json(to_json(…))`"
                 self.trap(UNTYPED_WIRE, node, part, message, fix)
 
-    def condition(self, node: n.Node, by_truthiness: bool = True) -> None:
+    def condition(self, node: n.Node) -> None:
         """Require a Bool of a value that has been typed."""
         for leaf, found in self.results(node):
             if found.kind == "Bool" and not found.absence:
@@ -148,8 +145,8 @@ class BodyContext:
                 self.trap(CONDITION, leaf, found)
                 continue
             message = f"a condition must be a Bool, but `{quoted(leaf)}` is {found}"
-            test = (truth_test(found) or "{} != ()").format(quoted(leaf))
-            self.trap(CONDITION, leaf, found, message, f"write `{test}`", by_truthiness)
+            test = (_truth_test(found) or "{} != ()").format(quoted(leaf))
+            self.trap(CONDITION, leaf, found, message, f"write `{test}`")
 
     def note_deletion(self, slot: str) -> None:
         """Forget which keys a slot has, here and after every call of this body."""
@@ -177,8 +174,6 @@ class BodyContext:
     def present(self, node: n.Node, use: str) -> Type:
         """Return the type of a value that must not be `()`, and report if it may be."""
         found = self.type(node)
-        if self.flow.reachable:
-            self.untested.add(found.cause)
         if found.absence is Absence.CHECKED or found.kind == "Unit":
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
@@ -348,10 +343,7 @@ class BodyContext:
         return found._replace(fields=fields)
 
     def field(self, owner: Type, name: str, node: n.Node, subject: n.Node | None = None) -> Type:
-        """Return the type of a field of a Map, and report at `node` if it cannot have that field.
-
-        Before edition 2028, only a misspelling is reported in a Shape that is made of literals.
-        """
+        """Return the type of a field of a Map, and report at `node` if it cannot have it."""
         entries: list[Type] = []
         known: dict[str, Type] = {}
         for member in owner.options:
@@ -406,7 +398,7 @@ class BodyContext:
             )
 
 
-def truth_test(found: Type) -> str | None:
+def _truth_test(found: Type) -> str | None:
     """Return the Bool that a value `{}` stands for in a condition, unless that needs a decision."""
     if found.kind == "Bool":
         return "{} == true"

@@ -16,9 +16,7 @@ class Action(Enum):
 
     WIDEN = auto()  # an Int becomes the wanted Float or Decimal; other values are unchanged
     CHECK = auto()  # the codec converts the value, or fails
-    ADAPT = auto()  # the codec converts the value if it fits, and fails only on constraints
     CONDITION = auto()  # fails unless the value is a Bool
-    UNMARK = auto()  # removes a `_type` that no longer describes the record
     INT_KEYS = auto()  # a Map is listed with Int keys, in numeric order
     COMPARE = auto()  # an operand of a comparison loses the optional fields that are `()`
     COMPLETE = auto()  # Maps that stand for records get their omitted fields
@@ -35,7 +33,6 @@ class Action(Enum):
 
 _FUNCTIONS = {
     Action.CONDITION: "ops.condition",
-    Action.UNMARK: "ops.unmarked",
     Action.INT_KEYS: "ops.by_int_keys",
     Action.LOWERCASE: "std.lowercase",
 }
@@ -74,7 +71,7 @@ class Conversion(NamedTuple):
             return f"codecs.{_WITH_LAYOUT[self.action]}", (self.layout,)
         if self.action in COMPUTED_NAMES:
             return COMPUTED_NAMES[self.action], (self.layout,)
-        if self.action in (Action.CHECK, Action.ADAPT):
+        if self.action is Action.CHECK:
             assert self.wanted.ref is not None
             method, label = ("returned", handler) if self.returned else ("typed", self.label)
             return f"codecs.{method}", (runtime_type(self.wanted.ref), label)
@@ -91,14 +88,14 @@ def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action 
     return Action.WIDEN if is_number else Action.CHECK
 
 
-def is_widened(declarations: Declarations, wanted: Type) -> bool:
-    """Return whether Ints become this type. Before edition 2028, a Float may stay an Int."""
-    return wanted.kind == "Decimal" or wanted.kind == "Float"
+def is_widened(wanted: Type) -> bool:
+    """Return whether Ints become this type."""
+    return wanted.kind in ("Decimal", "Float")
 
 
 class _Comparison:
     def __init__(self, declarations: Declarations) -> None:
-        self._declarations, self._is_enforced = declarations, True
+        self._declarations = declarations
         self._seen: set[tuple[str, str]] = set()  # records may be recursive
 
     def differs(self, found: Type, wanted: Type) -> bool:
@@ -113,7 +110,7 @@ class _Comparison:
         if wanted.kind == "Record":
             return self._record_differs(found, wanted)
         if wanted.item is None:
-            return (found.may_be_int or found.dynamic) and is_widened(self._declarations, wanted)
+            return (found.may_be_int or found.dynamic) and is_widened(wanted)
         if wanted.parts:
             return not found.parts or any(map(self.differs, found.parts, wanted.parts))
         fields = self._declarations.fields(found)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import misspelt, nearest
+from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.expansion.builtin_types import formatted_types, has_int_keys
 from ..frontend.expansion.decimals import has_decimals
@@ -16,6 +17,7 @@ from ..frontend.program import REQUEST, Program, sections
 from ..frontend.source import Span
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.bodies import Body
+from ..resolve.code.name_resolution import resolve
 from . import model as t
 from .layouts import Layouts
 from .model import Absence, Type
@@ -50,7 +52,6 @@ class Declarations:
     def __init__(self, program: Program, has_variables: bool = False) -> None:
         self.has_variables = has_variables
         self.program = program
-        self.has = program.has
         self._formats = formatted_types(program)
         self._types: dict[int, tuple[Type, n.TypeRef]] = {}  # the reference reserves its id
         self._sums = {info.type_name for info in program.variants.values()}
@@ -136,7 +137,7 @@ class Declarations:
         return t.STRING._replace(name=name) if name in self._formats else t.STRING
 
     def slot_key(self, slot: n.Slot) -> Type:
-        """Return the type of a slot's keys. Before edition 2028, a single key is a String."""
+        """Return the type of a slot's keys."""
         is_keyed = len(slot.type.args) == 2
         found = self.type(slot.type.args[0]) if is_keyed else t.STRING
         return found if found.format or found.kind in ("Int", "Variant", "List") else t.STRING
@@ -212,10 +213,26 @@ class Declarations:
         return self.type(self.result_ref(body))
 
     def result_ref(self, body: Body) -> n.TypeRef | None:
-        """Return the declaration of a handler's result type, if it has one."""
+        """Return the declaration of a handler's result type, if it has one.
+
+        The face declares it for a handler without `->`, unless that only performs a command, as
+        `book_trade` does in the paper. Such a handler returns `()`.
+        """
         if body.handler is None:
             return None
-        return body.handler.returns or self._signals.get((id(body.cell), body.name))
+        if body.handler.returns is not None:
+            return body.handler.returns
+        in_face = self._signals.get((id(body.cell), body.name))
+        return None if in_face is None or self._is_command(body) else in_face
+
+    def _is_command(self, body: Body) -> bool:
+        """Return whether a handler ends in a write without a value, and has no `return`."""
+        resolution = resolve(self.program)
+        match body.block.statements:
+            case [*_, n.ExprStmt(n.Method(target, name))] if resolution.slot(body, target):
+                has_no_value = name in OPERATIONS and OPERATIONS[name].name in ("set", "append")
+                return has_no_value and n.Return not in map(type, resolution.nodes(body))
+        return False
 
     def errors_in(self, kind: Type) -> list[Type]:
         """Return the members of a type that `?` may pass on."""

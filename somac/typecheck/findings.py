@@ -13,12 +13,11 @@ from ..resolve.code.scopes import Var
 from .conversions import Conversion
 from .model import Type
 
-MismatchKind = Literal["A341", "A370", "A371", "A448"]
+MismatchKind = Literal["A341", "A370", "A371"]
 FIELD: Final = "A341"
 MISMATCH: Final = "A370"
 ABSENT: Final = "A371"
-INFERRED: Final = "A448"
-CONDITION, SHADOWED, UNRELATED, UNORDERED = "A440", "A441", "A442", "A443"
+CONDITION, UNRELATED, UNORDERED = "A440", "A442", "A443"
 ERROR_RESULT, INEXHAUSTIVE, ERASING_SPREAD, RECORD_TEST = "A444", "A445", "A446", "A447"
 UNTYPED_WIRE, RESETTING_PATCH, ENUM_IN_URL = "A463", "A465", "A466"
 NOT_STORED = "A492"
@@ -27,7 +26,7 @@ ARGUMENT_AS_TEXT, INVALID_LITERAL = "A502", "A503"
 
 
 class Mismatch(NamedTuple):
-    """A type error. `kind` is its code: FIELD, MISMATCH, ABSENT or INFERRED."""
+    """A type error. `kind` is its code: FIELD, MISMATCH or ABSENT."""
 
     kind: MismatchKind
     span: Span
@@ -40,10 +39,9 @@ class Mismatch(NamedTuple):
 
 
 class Trap(NamedTuple):
-    """A place that edition 2028 rejects or gives another meaning, and the type that decides it.
+    """Code that does not do what it appears to, and the type that decides it.
 
-    A trap without a `message` depends on a dynamic value. It is not reported, but `soma fix` must
-    consider it.
+    A trap without a `message` depends on a dynamic value, and is not reported.
     """
 
     code: str
@@ -51,7 +49,6 @@ class Trap(NamedTuple):
     type: Type
     message: str = ""
     fix: str = ""
-    by_truthiness: bool = False  # whether older editions read this condition as `if` does
     edits: tuple[Edit, ...] = ()
     is_unchecked_name: bool = False  # whether a lost type lets any name pass for a field
 
@@ -59,19 +56,13 @@ class Trap(NamedTuple):
 class ComputedName(NamedTuple):
     """An argument of `builtin` that names a field of `record`, and is not a literal.
 
-    If it `is_enforced`, it may also be a wire name, and any other name fails at run time.
+    It may also be a wire name, and any other name fails at run time.
     """
 
     builtin: str
     record: str
     wire_names: Mapping[str, str]  # by field
     is_measure: bool
-    is_enforced: bool
-
-    @property
-    def accepted(self) -> Mapping[str, str]:
-        """The second name that each field has here."""
-        return self.wire_names if self.is_enforced else {name: name for name in self.wire_names}
 
 
 @dataclass(eq=False, repr=False)

@@ -38,7 +38,7 @@ class Narrowing:
         type_of: Callable[[n.Node], t.Type],
     ) -> None:
         self._flow, self._scopes, self._type = flow, scopes, type_of
-        self._declarations, self._has = declarations, declarations.has
+        self._declarations = declarations
         self._versions: Counter[Hashable] = Counter()
         self._conditions: dict[Var, tuple[n.Expr, Hashable]] = {}
         self._entries: defaultdict[Hashable, set[Hashable]] = defaultdict(set)  # by container

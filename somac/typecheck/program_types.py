@@ -69,14 +69,13 @@ class ProgramTypes:
     `only` limits the check to the bodies with these roots, and must include their callees.
     """
 
-    def __init__(self, program: Program, infers: bool = True, only: set[int] | None = None) -> None:
+    def __init__(self, program: Program, only: set[int] | None = None) -> None:
         self._only = only
-        self.signatures = Signatures(program, True)
+        self.signatures = Signatures(program)
         self.declarations = self.signatures.declarations
         self.facts = NodeFacts()
         self._contexts: dict[int, BodyContext] = {}
-        self._found: list[Mismatch] = []
-        self._untested: set[int] = set()
+        self.mismatches: list[Mismatch] = []
         self._sequential = None
         if program.sequential is not None:
             reading = infer_workflows(program.sequential)
@@ -89,15 +88,14 @@ class ProgramTypes:
             if body.kind in ENTITY_BODIES:
                 self._check_with_typed_id(body)
             if (context := self._contexts.pop(id(body.root), None)) is not None:
-                self._found += _first_of_each_cause(self._reported(body, context.mismatches))
-                self._untested.update(context.untested, (one.cause for one in context.mismatches))
+                self.mismatches += _first_of_each_cause(self._reported(body, context.mismatches))
         for job in job_calls(program):
             if job.callee is not None:
                 result = self.result(job.callee).only(lambda one: not one.is_error)
-                self._found += self._callback(job.callee, job.done, result)
-                self._found += self._callback(job.callee, job.failed, t.MAP)
+                self.mismatches += self._callback(job.callee, job.done, result)
+                self.mismatches += self._callback(job.callee, job.failed, t.MAP)
         if program.sequential is not None:
-            self._found += (x for x in reading.mismatches if program.is_in_workflow(x.span))
+            self.mismatches += (x for x in reading.mismatches if program.is_in_workflow(x.span))
 
     def _covers(self, body: Body) -> bool:
         return self._only is None or id(body.root) in self._only
@@ -125,16 +123,14 @@ class ProgramTypes:
         if any(id(callee.root) in roots for body in group for callee in graph.callees(body)):
             undeclared = [id(b.root) for b in group if self.declarations.result_ref(b) is None]
             results.update(dict.fromkeys(undeclared, t.NEVER))
-            for _ in range(LOOP_PASSES if self.signatures.infers else 0):
+            for _ in range(LOOP_PASSES):
                 before = list(map(self.result, group))
                 results.update((id(body.root), self._check(body)) for body in group)
                 if before == list(map(self.result, group)) and t.NEVER not in before:
                     return
             results.update(dict.fromkeys(undeclared, t.CUT_OFF))
         for body in group:
-            result = self._check(body)
-            if self.signatures.infers:
-                results.setdefault(id(body.root), result)
+            results.setdefault(id(body.root), self._check(body))
 
     def _check_with_typed_id(self, body: Body) -> None:
         """Give `_id` the type of its machine's ids, if the body has more errors with a String."""
@@ -175,13 +171,8 @@ class ProgramTypes:
         return context.mismatches
 
     @cached_property
-    def mismatches(self) -> list[Mismatch]:
-        """The type errors. Those that edition 2027 did not find are INFERRED before 2028."""
-        return self._found
-
-    @cached_property
     def traps(self) -> list[Trap]:
-        """The places whose meaning or validity depends on the edition, in source order."""
+        """The code that does not do what it appears to, in source order."""
         found = (trap for traps in self.facts.traps.values() for trap in traps.values())
         return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
 
@@ -199,7 +190,7 @@ class ProgramTypes:
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
-        return not (self.facts.too_deep or self._found)
+        return not (self.facts.too_deep or self.mismatches)
 
     def decisions(self) -> list[Mapping[int, object]]:
         """Return all that later phases can learn about a node besides its type, by its id."""
@@ -209,7 +200,7 @@ class ProgramTypes:
                 tables.append({node: list(by_code) for node, by_code in table.items()})
             elif name not in ("types", "variables", "expected"):  # for workflows and warnings
                 tables.append(table if isinstance(table, dict) else dict.fromkeys(table))
-        return [*tables, dict.fromkeys(self._untested), self.signatures.layouts]
+        return [*tables, self.signatures.layouts]
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""
@@ -231,7 +222,7 @@ class ProgramTypes:
         return chained
 
     def must_match(self, node: n.Match) -> bool:
-        """Return whether a `match` without a matching arm fails. Before 2028, `()` never does."""
+        """Return whether a `match` without a matching arm fails."""
         return id(node) in self.facts.total
 
     def may_be_error(self, node: n.Node) -> bool:
@@ -255,7 +246,7 @@ class ProgramTypes:
         return time_function(node.op[0], left, self.of(node.value))
 
     def compared_enums(self, node: n.Binary) -> list[str]:
-        """Return the sum types whose variants an operator orders, which it can since 2028."""
+        """Return the sum types whose variants an operator orders."""
         sides = self.of(node.left), self.of(node.right)
         return compared_enums(node.op, *sides)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from ..frontend import nodes as n
 from ..frontend.declarations.absent_callers import has_policy_copy
 from ..frontend.program import Program
 from ..resolve.access.policies import policies_of
@@ -19,13 +18,10 @@ from .model import Type
 
 
 class Signatures:
-    """The result types of handlers, and how the handlers are reached. Keys are ids of roots.
+    """The result types of handlers, and how the handlers are reached. Keys are ids of roots."""
 
-    Unless `infers` is set, only what edition 2027 knew is inferred: no results and no tuples.
-    """
-
-    def __init__(self, program: Program, infers: bool = True) -> None:
-        self.program, self.infers = program, True
+    def __init__(self, program: Program) -> None:
+        self.program = program
         self.declarations = Declarations(program)
         self.graph = call_graph(program)
         self.results: dict[int, Type] = {}
@@ -53,10 +49,7 @@ class Signatures:
         return any(edge.kind != "call" for edge in self.graph.callers(body))
 
     def omits(self, body: Body) -> bool:
-        """Return whether an endpoint may return wider records, because the rest is dropped.
-
-        Before edition 2028 only the response drops it, so the route must have no other callers.
-        """
+        """Return whether an endpoint may return wider records, because the rest is dropped."""
         return not self._is_helper(body)
 
     def _is_helper(self, body: Body) -> bool:
@@ -69,14 +62,6 @@ class Signatures:
     def is_authenticated(self, body: Body) -> bool:
         """Return whether every request that reaches a handler has a user."""
         return id(body.root) not in self._anonymous
-
-    @cached_property
-    def marked(self) -> set[str]:
-        """The records that are written as `Name { … }`, which adds `_type` before edition 2028."""
-        nodes = (node for body in self.graph.bodies for node in self.graph.resolution.nodes(body))
-        return {
-            one.name for one in nodes if isinstance(one, n.Record)
-        } & self.program.records.keys()
 
     @cached_property
     def _jobs(self) -> set[int]:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect
-from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.program import Program, sections
 from ..frontend.source import Source
 from ..resolve.access.policies import policies_of
 from ..resolve.code.bodies import Body
@@ -20,7 +20,7 @@ def users_of(program: Program, sources: Collection[Source]) -> set[Source]:
     uses = [
         (use.span.source, use.declaration.span.source)
         for use in program.imports.references
-        if not (isinstance(use.declaration, n.Cell) and use.declaration.kind in LIVE_KINDS)
+        if not (isinstance(use.declaration, n.Cell) and use.declaration.kind == "cell")
     ]
     reached = set(sources)
     while added := {user for user, owner in uses if owner in reached} - reached:
@@ -87,4 +87,4 @@ class Influence:
     def _add(self, bodies: Iterable[Body]) -> None:
         # A helper that writes nothing can still decide what its callers write.
         callers = self._graph.reaching(bodies)
-        self._bodies |= {id(body.root): body for body in callers if body.cell.kind in LIVE_KINDS}
+        self._bodies |= {id(body.root): body for body in callers if body.cell.kind == "cell"}

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 from ..frontend import nodes as n
 from ..frontend.base.spelling import nearest
 from ..frontend.declarations.foreign_keys import REFERENCES
-from ..frontend.program import LIVE_KINDS, Program, sections, stated_rules
+from ..frontend.program import Program, sections, stated_rules
 from ..frontend.source import Source
 from ..manifest import Manifest
 from ..resolve.access.policies import RowPolicy, policies_of
@@ -150,7 +150,7 @@ def _rule_names(declared: list[_Declared]) -> frozenset[str]:
 
 
 def _live_cells(program: Program) -> list[n.Cell]:
-    return [cell for cell in program.all_cells if cell.kind in LIVE_KINDS]
+    return [cell for cell in program.all_cells if cell.kind == "cell"]
 
 
 def _in_cells(program: Program) -> Iterator[_Declared]:

@@ -80,8 +80,6 @@ class SiteBuilder:
             except ValueError as error:
                 raise SomaError(f"{PEER_VARIABLE}: {error}") from None
             await self._storage.link_peers(site, address)
-        for warning in spec.exposure.warnings:
-            site.log.record(WARNING, warning)
         if warning_text := dashboard_warning(app, options):
             site.log.record(WARNING, f"{warning_text} (SOMA_DASHBOARD_BEHIND_PROXY=1)")
         site.open()

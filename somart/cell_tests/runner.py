@@ -135,7 +135,7 @@ def _is_in(file: Path, program: ProgramSpec, cell: type[Cell]) -> bool:
 
 
 def _has_several_files(program: ProgramSpec) -> bool:
-    """Return whether the report is organized by file. That of older editions never is."""
+    """Return whether the report is organized by file."""
     return len(program.source_map.sources) > 1
 
 

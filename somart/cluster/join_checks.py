@@ -89,8 +89,7 @@ def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str],
     """Check the part of the schema that cannot wait until replication has started."""
     with suppress(SomaError):  # the engine reports a locked or damaged directory
         for change in data.breaking_changes(spec):
-            message = f"the stored data is incompatible with this program: {change}"
-            raise BootError(message)
+            raise BootError(f"the stored data is incompatible with this program: {change}")
 
 
 def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:

@@ -257,11 +257,6 @@ def several_transactions(name: str) -> SomaError:
     )
 
 
-def unsupported(name: str, family: str) -> SomaError:
-    """Return the error for a function of the prototype that programs may name but not call."""
-    return SomaError(f"{name}() is not supported: {family} are not part of Soma")
-
-
 # The exceptions that `try` catches: program errors, but not faults in the runtime itself.
 FAILURES: tuple[type[Exception], ...] = (
     SomaError,

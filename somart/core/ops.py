@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from decimal import Decimal
 from inspect import iscoroutinefunction
-from typing import Final, NoReturn, TypeVar
+from typing import NoReturn, TypeVar
 
 from .base.log_escaping import masked
 from .errors import (
@@ -81,7 +81,6 @@ __all__ = [
     "not_",
     "own_field",
     "propagates",
-    "record",
     "resumable",
     "sub",
     "succeeded",
@@ -337,11 +336,6 @@ def by_int_keys(v: Value) -> Value:
     return {int(key): v[key] for key in sorted(v, key=int)}
 
 
-def unmarked(v: dict[str, Value]) -> Value:
-    """Return a record without the `_type` of the record that was spread into it."""
-    return {key: value for key, value in v.items() if key != "_type"}
-
-
 # --- control flow ---------------------------------------------------------------------------------
 
 
@@ -456,14 +450,6 @@ def violated(error: BaseException) -> bool:
     if as_soma_error(error).kind not in (TYPE, REQUIRE_FAILED):
         raise error
     return False
-
-
-_NO_FIELDS: Final[dict[str, Value]] = {}
-
-
-def record(name: str, fields: dict[str, Value] = _NO_FIELDS, /, **more: Value) -> Value:
-    """Evaluate a record literal `P { a: 1 }` to a Map whose first key is `_type`."""
-    return {"_type": name, **fields, **more}
 
 
 def misfit() -> NoReturn:

@@ -224,7 +224,6 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict
         "sources": dict(spec.source_map.sources),
         "links": spec.file_links,
         "cells": [cell.soma_name for cell in spec.cells],
-        "edition": getattr(spec, "edition", None),
         "runtime": RUNTIME,
     }
     with trio.move_on_after(limits.EVAL_COMPILE_SECONDS):

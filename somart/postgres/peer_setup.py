@@ -32,7 +32,7 @@ def serving_build(app: App) -> str:
     manifest = app.spec.manifest
     serve = replace(manifest.serve, host=None, port=None, log_format=None)
     common = replace(manifest, serve=serve, node_id=None, seeds=(), cache=None)
-    described = ascii((build_of(app.spec), app.spec.edition, common))
+    described = ascii((build_of(app.spec), common))
     return "" if app.job_switch.role == JOBS else sha256(described.encode()).hexdigest()
 
 

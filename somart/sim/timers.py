@@ -20,7 +20,7 @@ from ..core.jobs.timers import (
     decide_timer,
     schedule_of,
 )
-from ..core.txn.replay_recording import Recording
+from ..core.txn.value_sources import ValueSource
 from . import virtual_time
 from .machine import Machine
 
@@ -35,7 +35,7 @@ class SimulatedTimers:
         machine: Machine,
         app: App,
         gate: TimerGate | None,
-        tape: Recording,
+        tape: ValueSource,
         spawn: Spawn,
         ticked: Callable[[str, str], None],
     ) -> None:

@@ -16,8 +16,7 @@ from ..names.duplicate_declarations import signatures
 def check_faces(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Report missing handlers, mismatched parameter counts and unhandled awaits."""
     handlers = handlers_of(cell)
-    kinds = ("signal", "await")
-    for declared in signatures(cell, *kinds):
+    for declared in signatures(cell, "signal", "await"):
         handler = handlers.get(declared.name)
         if declared.kind == "await":
             if handler is None:
@@ -46,11 +45,10 @@ def _matches_signature(handler: n.Handler, declared: n.Signature, context: Check
 
 
 def _missing(cell: n.Cell, declared: n.Signature) -> Diagnostic:
-    shown = f"{declared.name} (tool)" if declared.kind == "tool" else declared.name
     return error(
         "E120",
         "missing_handler",
-        f"face contract: signal '{shown}' declared in cell '{cell.name}' has no handler",
+        f"face contract: signal '{declared.name}' declared in cell '{cell.name}' has no handler",
         declared,
         f"add `on {declared.name}({params_text(declared.params)}) {{ … }}` to cell '{cell.name}'",
     )

@@ -1,4 +1,4 @@
-"""Structural promises and custom checkers, which are predicates over a cell's declarations."""
+"""Checks the promises in a face."""
 
 from __future__ import annotations
 
@@ -23,23 +23,17 @@ def _every_slot(name: str) -> Callable[[n.Cell], bool]:
 
 
 def _has_auth(cell: n.Cell) -> bool:
-    if any(access_of(handler) is not None for handler in handlers_of(cell).values()):
-        return True
-    return any(False for face in sections(cell, n.Face) for d in face.declarations)
+    return any(access_of(handler) is not None for handler in handlers_of(cell).values())
 
-
-CHECKER_PREDICATES: dict[str, Callable[[n.Cell], bool]] = {
-    "has_auth": _has_auth,
-    "has_face": lambda cell: bool(sections(cell, n.Face)),
-    "has_memory": lambda cell: bool(sections(cell, n.Memory)),
-    "has_signals": lambda cell: any(True for _ in signatures(cell, "signal")),
-}
 
 STRUCTURAL: dict[str, Callable[[n.Cell], bool]] = {
     "all_persistent": _every_slot("persistent"),
     "all_encrypted": _every_slot("encrypted"),
     "all_consistent": _every_slot("consistent"),
-    **CHECKER_PREDICATES,
+    "has_auth": _has_auth,
+    "has_face": lambda cell: bool(sections(cell, n.Face)),
+    "has_memory": lambda cell: bool(sections(cell, n.Memory)),
+    "has_signals": lambda cell: any(True for _ in signatures(cell, "signal")),
 }
 
 REMEDIES = {
@@ -71,7 +65,8 @@ def check_promises(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
             elif isinstance(promise.value, n.Name):
                 yield from _structural(cell, promise, promise.value.name)
             elif _names(promise.value) & STRUCTURAL.keys():
-                yield _untested(f"promise on '{cell.name}'", promise, "promise")
+                message = f"promise on '{cell.name}' is an expression, so it is not checked"
+                yield advice("A142", message, promise, "write a `promise` for each name")
 
 
 def _structural(cell: n.Cell, promise: n.Promise, name: str) -> Iterator[Diagnostic]:
@@ -97,11 +92,6 @@ def _unknown(name: str, what: str, known: Iterable[str], node: n.Node) -> Diagno
         return error("E142", "promise_violation", message, node, fix).about(name, near)
     message = f"{what} is not a structural promise, so it is not checked"
     return advice("A142", message, node, f"write one of {', '.join(sorted(known))}")
-
-
-def _untested(what: str, node: n.Node, word: str) -> Diagnostic:
-    message = f"{what} is an expression, so it is not checked"
-    return advice("A142", message, node, f"write a `{word}` for each name")
 
 
 def _names(value: n.Node) -> set[str]:

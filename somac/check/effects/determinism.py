@@ -38,11 +38,10 @@ _REJECTED_NAMES = {
             fetch_json""",
         Effect.READ_FILE: "read_file write_file append_file delete_file",
         Effect.DELEGATE: "delegate",
-        Effect.NONE: "think think_json",
     }.items()
     for name in names.split()
 }
-"""The names that every edition rejects, whether or not they are builtins. This set is frozen."""
+"""The names that are rejected, whether or not they are builtins."""
 
 
 def check_determinism(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
@@ -70,7 +69,7 @@ def _reason(effects: Effect) -> str:
 
 
 def _always_rejected(context: CheckContext, body: Body) -> Iterator[tuple[str, Effect, n.Node]]:
-    """Yield the operations that are errors in every edition, which are recognized by spelling."""
+    """Yield the operations that are recognized as errors by their spelling."""
     nodes = context.resolution.nodes(body)
     named = {
         id(node): node.name

@@ -19,7 +19,6 @@ from ...frontend.catalogue.annotations import (
 )
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.editions import under_edition
 from ...frontend.program import Program, handlers_of
 from ...frontend.syntax.printer import params_text
 from ...resolve.annotations.slot_annotations import has_persistent_slot
@@ -41,6 +40,7 @@ from ...resolve.code.name_resolution import resolve
 from ...resolve.web.progress_streams import stream_calls
 from ..context import CheckContext, advice, error, error_or_warning, warning
 from ..names.name_errors import arity_message
+from ..severity import graded
 
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
@@ -62,7 +62,7 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
     by_handler = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
     found += [finding for call in by_handler.values() for finding in _check_callbacks(call)]
     found += [finding for body in outside for finding in _outside_writes(body, program)]
-    return tuple(under_edition(one, program.edition) for one in found)
+    return tuple(graded(one) for one in found)
 
 
 def advise_later(context: CheckContext) -> Iterator[Diagnostic]:

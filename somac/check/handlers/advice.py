@@ -32,7 +32,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
         yield from _handlers(context, cell)
-    families: set[str] = set()
     for body in context.bodies:
         nodes = context.nodes(body.root)
         if body.kind == "invariant" and _never_false(body.root):
@@ -136,11 +135,9 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
-    """Check each `require` in the program."""
+    """Check the status of each `require`."""
     for body in context.bodies:
         for node in context.nodes(body.root):
-            if isinstance(node, n.Require) and isinstance(node.constraint, n.Not):
-                yield from _check_negation(node.constraint)
             if isinstance(node, n.Refusal) and not FIRST <= node.status <= LAST:
                 yield error(
                     "E188",
@@ -152,32 +149,8 @@ def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
                 )
 
 
-def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
-    """Advise on `require !a && b`, which means `!(a && b)`. Elsewhere it means `(!a) && b`."""
-    denied = denial.operand
-    text, span = denial.span.source.text, denied.span
-    if not isinstance(denied, n.Binary) or denied.op not in ("&&", "||"):
-        return
-    if "(" in text[denial.span.start : span.start]:
-        return  # explicitly parenthesized
-    first: n.Expr = denied
-    while (
-        isinstance(first, n.Binary) and first.op in ("&&", "||") and first.span.start == span.start
-    ):
-        first = first.left
-    end = first.span.end
-    whole, only = text[span.start : span.end], f"(!{text[span.start : end]}){text[end : span.end]}"
-    yield advice(
-        "A348",
-        f"in `require`, `!` negates the whole condition: this is parsed as `!({whole})`",
-        denial,
-        f"write `require {only}`, or `require !({whole})` to keep this behavior",
-    )
-
-
 def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
-    outcome = "rejects the write"
     for body in context.bodies:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):
@@ -191,7 +164,7 @@ def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
                 yield advice(
                     "A352",
                     f"`{text}` is `()` if the key is missing: the invariant then fails with an"
-                    f" error, and {outcome}",
+                    " error, and rejects the write",
                     value,
                     f"handle the missing key: `{text} == () || …` or `({text} ?? …)`",
                 )

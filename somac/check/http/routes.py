@@ -16,7 +16,7 @@ from ...frontend.catalogue.annotations import (
 )
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.route_paths import PREFIX
-from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of, per_program, sections
 from ...resolve.annotations.access_control import (
     PUBLIC,
@@ -51,11 +51,6 @@ _KIND = "invalid_route"
 _LITERAL = re.compile(r"(?!\.\.?$|[:*])[^\s{}<>?#%\\\x00-\x1f]+")
 """Excludes `:id`, `<id>` and `*`, which are variables in other frameworks."""
 _RESERVED = "__soma"
-
-
-def route_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Return the errors in routes, with which a program cannot be served."""
-    return tuple(each for each in _route_diagnostics(program) if each.severity is Severity.ERROR)
 
 
 def check_token_issuer(context: CheckContext) -> Iterator[Diagnostic]:
@@ -137,7 +132,7 @@ def _unknown_options(program: Program) -> Iterator[Diagnostic]:
     for cell in {cell.name: cell for cell, _ in routed_handlers(program)}.values():
         if cell.kind != "cell":
             continue
-        for name, _ in cell.agent_options:
+        for name, _ in cell.options:
             if name not in (PREFIX, TAG):
                 message = f"unknown option '{name}' of cell '{cell.name}'"
                 fix = annotation_fix(name, Target.CELL)

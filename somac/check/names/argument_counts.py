@@ -20,7 +20,6 @@ METHODS: dict[str, int] = {
 DEFAULT = "use `… ?? value` for a default"
 
 INSTEAD: dict[str, str] = {
-    "round": "round to decimal places with `decimal(x, 2)`, or set an edition",
     "concat": 'join more than two values with `+` or interpolation: "{a}{b}{c}"',
     **dict.fromkeys(("min", "max"), "nest the calls for more than two values"),
     "range": "use `filter` to skip values",

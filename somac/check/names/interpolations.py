@@ -14,9 +14,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.call_syntax import calls
 from ..context import CheckContext, advice
 from ..traps.strings import interpolation_fix
-from .name_errors import NameChecker, UnresolvedName, inside_try
-
-SHORTEST = 4  # characters; shorter names are often similar by chance
+from .name_errors import NameChecker, inside_try
 
 
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
@@ -52,56 +50,16 @@ def _check_interpolation(
                 interpolation_fix(part),
             )
         return
-    late = None
-    if late is not None:
-        yield advice(
-            "A301",
-            f"'{{{part.text}}}' is not interpolated: calling `{late}` inside a string requires an"
-            " edition",
-            part,
-            f"assign it to a variable first: `let value = {part.text.strip()}`",
-        )
-        return
     certain = [d for d in names.judge(part.expr, None) if d.severity is Severity.ERROR]
     if not names.unresolved:  # the interpolation is evaluated
         yield from () if caught else certain
         return
     first = names.unresolved[0]
     message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
-    brace = "{{"
-    fix = f"define the name, or write a literal brace as `{brace}`"
+    fix = "define the name, or write a literal brace as `{{`"
     yield Diagnostic(
         "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
     ).about(first.name, first.finding.suggestion)
-    return
-    if not fills and _misspelt(first, part):
-        yield Diagnostic(
-            "E208",
-            Severity.ERROR,
-            f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
-            part.span,
-            hint=f"did you mean '{first.near}'?",
-            fix=f'write `{first.near}`, or split the string for literal braces: "{{" +'
-            f' "{first.name}}}"',
-        ).about(first.name, first.near)
-        return
-    yield advice(
-        "A301",
-        f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
-        part,
-        "define the variable before this string, unless it is a placeholder for `render`",
-        first.finding.hint,
-    ).about(first.name, first.finding.suggestion)
-
-
-def _misspelt(unresolved: UnresolvedName, part: n.Hole) -> bool:
-    """Return whether the name is clearly a typo. `{name}` next to `names` may be intentional."""
-    near = unresolved.near
-    if near is None or len(unresolved.name) < SHORTEST:
-        return False
-    start = part.span.start
-    script = "$" in part.span.source.text[max(start - 2, 0) : start]  # a JavaScript placeholder
-    return not (script or near.startswith(unresolved.name) or unresolved.name.startswith(near))
 
 
 def _templates(nodes: tuple[n.Node, ...]) -> set[int]:

@@ -1,8 +1,4 @@
-"""Checks for unknown annotations on state machines, handlers, tools and in `cell property`.
-
-A misspelled annotation is an error, because its intended effect is lost. One that resembles no
-known annotation may be the author's own note, so it gets a warning before edition 2028.
-"""
+"""Checks for unknown annotations on state machines and handlers, whose intended effect is lost."""
 
 from __future__ import annotations
 
@@ -24,7 +20,6 @@ from ...frontend.program import Program, python_of, sections
 from ...resolve.access.policies import ROWS, has_public_rows, policies_of
 from ...resolve.annotations.access_control import (
     EVENTS,
-    KINDS,
     NAMED,
     PUBLIC,
     ROLE,
@@ -36,9 +31,7 @@ from ...resolve.annotations.access_control import (
 )
 from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
 from ..context import CheckContext, advice, error, warning
-from ..contracts.identity_handlers import identity_errors
 from ..storage.slot_properties import misspelt_property, wrong_value
-from .duplicate_declarations import signatures
 
 OF_HANDLERS = annotations_of(Target.HANDLER).keys() - {RATE_LIMIT, COMMIT_ON_ERROR}
 """The annotations of any handler, without the two that `is_route_annotation` accepts."""
@@ -47,7 +40,7 @@ OF_PYTHON = annotations_of(Target.PYTHON)
 
 
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Check the annotations of state machines, then handlers, then tools."""
+    """Check the annotations of state machines, and then those of handlers."""
     for machine in sections(cell, n.Machine):
         may_have_rows = policies_of(context.program) or has_public_rows(cell, machine)
         usable = [name for name in annotations_of(Target.MACHINE) if name != ROWS or may_have_rows]
@@ -73,12 +66,6 @@ def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
         if handler.inherited_login:
             yield _inherited_login(cell, handler)
         yield from _unknown_senders(handler, context)
-    of_tools = annotations_of(Target.TOOL)
-    for tool in signatures(cell, "tool"):
-        for word, _ in tool.capabilities:
-            if word not in of_tools:
-                fix = annotation_fix(word, Target.TOOL)
-                yield _unused_annotation(word, of_tools, f"tool '{tool.name}'", tool, fix)
 
 
 def _mistaken_guard(word: str, handler: n.Handler) -> Diagnostic:
@@ -126,8 +113,6 @@ def _unused_annotation(
 
 
 def _handler_fix(word: str, handler: n.Handler) -> str:
-    if word in IDENTITY_KINDS:
-        return f'set `edition = "2028"` in soma.toml, or remove `{word}`'
     if python_of(handler) is None:
         return annotation_fix(word, *HANDLER_TARGETS)
     return annotation_fix(word, *HANDLER_TARGETS, Target.PYTHON)
@@ -171,22 +156,6 @@ def _check_handler_annotation(
         yield error("E108", "invalid_properties", message, handler, fix)
 
 
-def access_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Return the errors in access annotations.
-
-    Such an error would leave the handler open to anyone, so commands that run the program reject
-    it.
-    """
-    return tuple(
-        found
-        for cell in program.all_cells
-        for handler in sections(cell, n.Handler)
-        for note in handler.annotations
-        if "(" in note or note in KINDS or misspelt(note, OF_HANDLERS) in KINDS
-        for found in _check_handler_annotation(note, handler, program)
-    ) + tuple(identity_errors(program))
-
-
 def _unknown_senders(handler: n.Handler, context: CheckContext) -> Iterator[Diagnostic]:
     for name in names_of(handler, SIGNED):
         known = context.manifest.webhooks
@@ -201,8 +170,3 @@ def _unknown_senders(handler: n.Handler, context: CheckContext) -> Iterator[Diag
                 handler,
                 f"write `signed({near})`" if near else fix,
             )
-
-
-def check_definitions(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report misspelled property names in `cell property` and `cell backend` rules."""
-    return ()

@@ -12,9 +12,8 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.migrations import conversions_of, next_conversion, steps_of
 from ...frontend.declarations.settings import setting_read
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import under_edition
 from ...frontend.linking.migration_files import as_written
-from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...frontend.syntax.printer import type_text
 from ...manifest import Manifest
 from ...resolve.annotations.job_conversions import is_converted_on_read
@@ -24,6 +23,7 @@ from ...resolve.code.bodies import Body, handler_body
 from ...resolve.stored.copied_fields import irreversible_slots
 from ...resolve.stored.stored_names import MACHINE, stored_names
 from ..context import CheckContext, advice, error
+from ..severity import graded
 
 _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 
@@ -31,7 +31,7 @@ _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 def migration_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program from running."""
     diagnostics = check_migrations(CheckContext(program, manifest))
-    rated = (under_edition(with_written_names(program, d), program.edition) for d in diagnostics)
+    rated = (graded(with_written_names(program, d)) for d in diagnostics)
     return tuple(diagnostic for diagnostic in rated if diagnostic.severity is Severity.ERROR)
 
 
@@ -134,7 +134,7 @@ def _moved(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
 
 def _unsupported(cell: n.Cell, first: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
     level = consistency_of(cell)
-    if cell.kind not in LIVE_KINDS:
+    if cell.kind != "cell":
         message = f"a `cell {cell.kind}` cannot have migrations"
         yield _error("E390", message, first, "move it into the cell that has the slot")
     elif level not in (None, "strong"):

@@ -11,7 +11,6 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program, per_program
 from ...frontend.text_edits import Edit
-from ...plan.code import text_of
 from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
@@ -78,8 +77,6 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
     """Check the queries of each body, and the cost of each handler."""
     program, internal = context.program, internal_handlers(context.program)
     for body in call_graph(program).bodies:
-        if context.warns:
-            yield from _late_conditions(program, body)
         yield from _sort_keys(program, body)
         if body.handler is None or not body.is_entry:
             continue
@@ -154,17 +151,6 @@ def with_bounds_enforced(diagnostic: Diagnostic) -> Diagnostic:
     if diagnostic.code != "W471":
         return diagnostic
     return replace(diagnostic, code="E471", severity=Severity.ERROR)
-
-
-def _late_conditions(program: Program, body: Body) -> Iterator[Diagnostic]:
-    for _, stage in pipelines_of(program).of(body).stages.values():
-        for text in map(text_of, stage.late[:1]):
-            yield advice(
-                "A360",
-                f"this query scans every row, because `{text}` is not the first condition",
-                stage.node,
-                f"start the lambda with `{text} && …` so that it can use an index",
-            )
 
 
 def _sort_keys(program: Program, body: Body) -> Iterator[Diagnostic]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
@@ -16,9 +16,10 @@ from ...resolve.annotations.scale_settings import (
     reference_conflict,
     scale_entries,
     shards_of,
+    size_in_bytes,
 )
 from ...resolve.annotations.slot_annotations import written_annotations
-from ...resolve.annotations.slot_properties import ADDED, REFERENCE
+from ...resolve.annotations.slot_properties import REFERENCE
 from ..context import CheckContext, advice, error, error_or_warning, warning
 
 
@@ -28,8 +29,8 @@ def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     if names := shards_of(cell):
         findings = [found for name in names for found in _shard(cell, name, entries)]
         yield from findings or _strong_shards(cell, entries["shard"])
-    if context.properties.by_name[REFERENCE] in ADDED:
-        yield from _references(cell)
+    yield from _references(cell)
+    yield from _invalid_memory(entries, f"cell '{cell.name}'")
 
 
 def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
@@ -42,6 +43,7 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
             scale,
             f"move it to the main file, {program.source.path}, or into a cell",
         )
+    yield from _invalid_memory(program_entries(program), "the program")
     if (entry := program_entries(program).get("shard")) is None:
         return
     heirs = [cell for cell in program.all_cells if inherits_scale(program, cell)]
@@ -59,13 +61,26 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
         )
 
 
+def _invalid_memory(entries: Mapping[str, n.ScaleEntry], owner: str) -> Iterator[Diagnostic]:
+    entry = entries.get("memory")
+    if entry is not None and size_in_bytes(entry.value) is None:
+        yield error(
+            "E165",
+            "other",
+            f"scale: invalid memory size '{entry.value}' in {owner}",
+            entry,
+            f"write the memory of {owner} as a whole number with Ki, Mi, Gi or Ti"
+            ' (or K, M, G, T): "8Gi"',
+        )
+
+
 def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:
     if consistency_of(cell) == "strong":
         names = ", ".join(f"'{name}'" for name in shards_of(cell))
         yield advice(
             "A166",
             f"under `consistency: strong`, shard {names} needs several PostgreSQL databases:"
-            " with the embedded engine or etcd, every node stores all strong memory",
+            " with the embedded engine, every node stores all strong memory",
             entry,
             "repeat `--database` to spread the keys, or size each node for all the data",
         )

@@ -126,7 +126,7 @@ def routings(program: Program) -> tuple[Routing, ...]:
 
 
 def lenient_routings(program: Program) -> tuple[Routing, ...]:
-    """Return the verdicts without `forget` and enforced rules, which older editions accept."""
+    """Return the verdicts without `forget` and enforced rules, which only get a warning."""
     return _Analysis(program, lenient=True).routings
 
 

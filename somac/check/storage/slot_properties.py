@@ -16,11 +16,9 @@ from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, sections
 from ...resolve.annotations.slot_properties import (
     ADDED,
-    BUILT_IN,
     INDEXED,
     UNIQUE,
     PropertyTable,
-    property_table,
 )
 
 EVICTION = ("lru", "lfu", "fifo", "random")
@@ -42,10 +40,8 @@ def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
 def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
     for prop in slot.properties:
         if prop.name in table.by_name:
-            ours = table.by_name[prop.name] in (*BUILT_IN, *ADDED)
-            found = wrong_value(prop, slot.name) if ours else None
-            if found is not None:
-                yield found
+            if problem := wrong_value(prop, slot.name):
+                yield problem
         elif prop.name == n.TENANT:  # with a declaration, loading has taken it out
             message = f"`tenant` does not protect '{slot.name}': the program declares no tenant"
             fix = "write `tenant org in orgs { … }` in the cell whose slot holds the tenants"
@@ -56,8 +52,7 @@ def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
             yield Diagnostic(
                 "W101",
                 Severity.WARNING,
-                f"unknown property '{prop.name}' on '{slot.name}'"
-                " (not defined in any loaded cell property)",
+                f"unknown property '{prop.name}' on '{slot.name}'",
                 prop.span,
                 fix=_unknown_property_fix(prop.name, slot),
             )
@@ -67,7 +62,7 @@ def _unknown_property_fix(name: str, slot: n.Slot) -> str:
     known = annotations_of(Target.SLOT)
     if near := misspelt(name, known):
         return f"write `{known[near].example}`"
-    return f"remove `{name}` from slot '{slot.name}', or define it: `cell property {name} {{ … }}`"
+    return f"remove `{name}` from slot '{slot.name}'"
 
 
 def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnostic:
@@ -80,19 +75,6 @@ def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnos
         "invalid_properties",
         fix=f"write `{near}`",
     ).about(word, near)
-
-
-def misspelt_on_slots(program: Program) -> tuple[Diagnostic, ...]:
-    """Return misspelled slot properties as warnings, for commands that run the program anyway."""
-    table = property_table(program)
-    return tuple(
-        replace(found, severity=Severity.WARNING)
-        for cell in program.all_cells
-        for memory in sections(cell, n.Memory)
-        for slot in memory.slots
-        for found in _unknown(slot, table)
-        if found.code == "E105"
-    )
 
 
 def _contradictions(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
@@ -190,7 +172,7 @@ def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]
         for part in slot.type.args[0].args:
             if part.name not in allowed or part.optional or part.args:
                 message = f"a component of the key of '{slot.name}' must be an Int or a String"
-                fix = "write `Int`, `String` or an enum; edition 2028 also allows UUIDs and dates"
+                fix = "write `Int`, `String`, `UUID`, `Date`, `DateTime` or an enum"
                 yield Diagnostic(
                     "E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix
                 )

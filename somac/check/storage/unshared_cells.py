@@ -10,7 +10,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.program_scale import is_local
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
+from ...frontend.program import Program, sections, slots_of
 from ...frontend.text_edits import Edit
 from ...manifest import Manifest
 from ...resolve.annotations.scale_settings import consistency_of, opts_out, scale_of
@@ -32,7 +32,7 @@ _HEADER = re.compile(r"\s*(?:<[^>]*>)?\s*(?:\[\s*was\s[^\],]*\](?=\s*\[))?\s*\["
 
 def unshared_parts(program: Program, cell: n.Cell) -> tuple[str, ...]:
     """Describe what each node of a cluster has for itself in a cell, unless that is declared."""
-    if cell.kind not in LIVE_KINDS or scale_of(cell) is not None or is_local(cell):
+    if cell.kind != "cell" or scale_of(cell) is not None or is_local(cell):
         return ()
     if all(scale_of(other) is None for other in program.all_cells):
         return ()  # it cannot join a cluster

@@ -25,12 +25,6 @@ def _is_negative(at: int) -> Callable[[BuiltinUse], bool]:
 
 
 _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
-    (
-        "min max",
-        lambda use: False,
-        "returns a single argument unchanged",
-        "for a List, write `sort(xs) |> first()` or `last()`",
-    ),
     ("range", lambda use: len(use.args) < 2, "needs a start and an end", "write `range(0, n)`"),
     ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
     ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),

@@ -16,7 +16,7 @@ from ..context import CheckContext, advice
 
 
 def trap(code: str, message: str, node: n.Node, fix: str, *edits: Edit) -> Diagnostic:
-    """Return a warning. `edits` keep the meaning in 2028; without any, the author decides."""
+    """Return a warning. `soma fix` applies its `edits`; without any, the author decides."""
     return replace(advice(code, message, node, fix), edits=edits)
 
 

@@ -101,8 +101,7 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
 
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
-    habits = ()
-    lines = {_line(d) for d in found if d.severity is Severity.ERROR or d.code in habits}
+    lines = {_line(d) for d in found if d.severity is Severity.ERROR}
     traps = [*find_traps(context), *(check_synonyms(context) if context.warns else ())]
     for general in _futile_code(context):
         # A more specific rule has the better advice.
@@ -111,5 +110,5 @@ def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iter
     for trap in traps:
         is_explained = trap.span is not None and _line(trap) in lines
         is_cause = trap.code == "A483"  # a block in place of a record leads to type errors
-        if trap.severity is not Severity.NOTE and (is_cause or not is_explained):
+        if is_cause or not is_explained:
             yield trap

@@ -155,7 +155,5 @@ def _successful_errors(context: CheckContext, route: Body) -> Iterator[Diagnosti
         return  # the type either declares its `error`, or gets A444
     for node in _passed_errors(context, route, route.root):
         message = f"if `?` passes on an error from here, '{route.name}' commits and sends a success"
-        if isinstance(node, n.Try):
-            pass
-        elif _is_plain_error(context, node):
+        if not isinstance(node, n.Try) and _is_plain_error(context, node):
             yield trap("A456", message, node, "fail with `require … else STATUS` or `fail(…)`")

@@ -31,9 +31,7 @@ def check_slot_kinds(context: CheckContext) -> Iterator[Diagnostic]:
         if kind is LIST_SLOT and ((id(slot), kind.adds) in used or not has_rows):
             message = f"{written} uses keyed rows, which are separate from this List's items"
             yield trap("A451", message, node, fix, *(() if has_rows else _edits(context, node)))
-        elif kind is LIST_SLOT:
-            continue  # without an edition, every Map has a log
-        elif any((id(slot), name) in used for name in LIST_SLOT.misfits):
+        elif kind is not LIST_SLOT and any((id(slot), name) in used for name in LIST_SLOT.misfits):
             message = f"{written} adds to a log, which `values`, `keys` and `get` do not read"
             yield trap("A451", message, node, fix)
 

@@ -1,4 +1,4 @@
-"""Braces and backslashes in strings that do not do what they appear to."""
+"""Braces in strings that do not do what they appear to."""
 
 from __future__ import annotations
 
@@ -12,18 +12,17 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.parser.ast_builder import interpolate
 from ...frontend.parser.literals import string_value
 from ...frontend.source import Span
-from ...frontend.syntax.lexer import scan
 from ...frontend.syntax.regex_patterns import pattern_of
 from ..context import CheckContext
 from .findings import trap
 
 _REPEATABLE = re.compile(r"(?:[\])]|\\[dDwWsS])\Z")
 _LOST_COUNT = "repetition count is interpolated, so the pattern loses its braces"
-_LITERAL = "write `{{` and `}}` for literal braces in edition 2028"
+_LITERAL = "write `{{` and `}}` for literal braces"
 
 
 def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
-    """Check every string literal, and in older editions how edition 2028 would read it."""
+    """Check every string literal."""
     program = context.program
     for body in (one for one in context.bodies if not one.native):
         for node in context.nodes(body.root):
@@ -34,11 +33,11 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
     yield from _counts_in_defaults(context, items)
     for item in items:
         nodes = () if _has_items(item) else context.nodes(item)
-        if not [one for one in nodes if type(one) in (n.Str, n.Require) and "{" in one.span.text]:
+        if not [one for one in nodes if type(one) is n.Str and "{" in one.span.text]:
             continue
         is_native = isinstance(item, n.Handler) and "native" in item.annotations
         for span, place in _literals(nodes, is_native):
-            if place and (found := _holes(span, False)):
+            if found := _holes(span):
                 message = f"a string in {place} is not interpolated"
                 yield trap("A425", message, found[0], f"use `+`, or {_LITERAL}")
 
@@ -48,25 +47,21 @@ def _has_items(node: n.Node) -> bool:
 
 
 def _literals(nodes: Sequence[n.Node], is_native: bool) -> Iterator[tuple[Span, str]]:
-    """Yield the strings with a brace, and their place if edition 2028 does not interpolate it."""
+    """Yield the strings with a brace that are not interpolated, each with its place."""
     patterns = {id(one.value) for one in nodes if isinstance(one, n.LiteralPattern)}
     covered = {id(arg) for one in nodes if isinstance(one, n.Property) for arg in one.args}
     for node in nodes:
-        span = node.span
         if isinstance(node, n.Str) and "{" in node.value and id(node) not in covered:
             covered.update(map(id, walk(node)))
             place = "a [native] handler" if is_native else ""
             if id(node) in patterns:
                 place = "a pattern"
-            if node.type is None:
-                yield span, place
-        elif isinstance(node, n.Require) and "{" in node.otherwise and id(node) not in covered:
-            yield Span(span.source, span.start + scan(span.text).tokens[-1].start, span.end), ""
+            if place and node.type is None:
+                yield node.span, place
 
 
-def _holes(literal: Span, legacy: bool) -> list[n.Hole]:
-    """Return the interpolations that edition 2028 finds, after reading the escapes as `legacy`."""
-    parts = interpolate(literal.source, *string_value(literal.text, literal.start, legacy), False)
+def _holes(literal: Span) -> list[n.Hole]:
+    parts = interpolate(literal.source, *string_value(literal.text, literal.start))
     return [part for part in parts if isinstance(part, n.Hole)]
 
 
@@ -76,9 +71,7 @@ def interpolation_fix(hole: n.Hole) -> str:
         return f"write `{{format_number({found[1]}, {found[2]})}}`"
     if padded := re.fullmatch(r"\s*(.+):0(\d+)d?\s*", hole.text):
         return f'write `{{pad_start({padded[1]}, {padded[2]}, "0")}}`'
-    if hole.expr is None:
-        return f"write one expression between the braces, or {_LITERAL}"
-    return 'use edition 2028, or interpolate a variable; `require` needs a status: `else 409 "…"`'
+    return f"write one expression between the braces, or {_LITERAL}"
 
 
 def _interpolates_count(node: n.Node) -> bool:

@@ -1,4 +1,4 @@
-"""The second spellings that edition 2028 deprecates, with the edits that replace them.
+"""The deprecated spellings, with the edits that replace them.
 
 An edit is offered only where the types show that it gives the same result and the same query plan.
 """

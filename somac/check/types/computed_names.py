@@ -55,19 +55,18 @@ def _is_known(name: ComputedName, value: str) -> bool:
         value, colon, _ = value.rpartition(":")
         if not colon:
             return True  # "count"
-    return declared_field(name.builtin, value, name.accepted) is not None
+    return declared_field(name.builtin, value, name.wire_names) is not None
 
 
 def _warning(
     context: CheckContext, node: n.Node, name: ComputedName, unknown: list[str]
 ) -> Diagnostic:
     listed = " or ".join(f'"{value}"' for value in unknown)
-    outcome = "fails" if name.is_enforced else "finds no values"
     message = (
         f"`{quoted(node)}` can be {listed}, but {name.record} has no such field,"
-        f" so `{name.builtin}` {outcome}"
+        f" so `{name.builtin}` fails"
     )
-    fields = list(name.accepted.values())
+    fields = list(name.wire_names.values())
     if unknown[0] in context.program.variants:
         fix = f'a variant prints as its name: choose with `match … {{ {unknown[0]} -> "…" … }}`'
     elif near := nearest(unknown[0], fields):

@@ -1,7 +1,4 @@
-"""Checks of declared types (of parameters, slots and fields), records and default values.
-
-Before edition 2028, an unknown type name (`Money`) accepts any value unless it is a misspelling.
-"""
+"""Checks of declared types (of parameters, slots and fields), records and default values."""
 
 from __future__ import annotations
 
@@ -14,8 +11,8 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import misspelt
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.expansion.builtin_types import FORMATTED, formatted_types
-from ...frontend.expansion.decimals import TYPE, has_decimals, names_decimal
+from ...frontend.expansion.builtin_types import formatted_types
+from ...frontend.expansion.decimals import TYPE, has_decimals
 from ...frontend.program import Program, sections
 from ..context import CheckContext, advice, error
 from .literal_types import BUILT_IN, type_mismatches
@@ -118,22 +115,17 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
     name = node.name
-    message = f"unknown type '{name}'" + ""
+    message = f"unknown type '{name}'"
     known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
-    if name in FORMATTED:
-        fix = f"use edition 2028, in which `{name}` is built in"
-        return advice("A449", message, node, fix).about(name)
     if isinstance(node, n.Record):
         fix = f"declare `cell type {name}`, or remove the name"
         return advice("A449", message, node, fix).about(name)
     if near is not None and len(name) >= _SHORTEST:
         message += f" (did you mean '{near}'?)"
-        code = "A449"
-        return advice(code, message, node, f"write `{near}`").about(name, near)
+        return advice("A449", message, node, f"write `{near}`").about(name, near)
     fix = f"declare `cell type {name}`, or write `Any`"
-    found = advice("A449", message, node, fix).about(name)
-    return found
+    return advice("A449", message, node, fix).about(name)
 
 
 def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
@@ -180,17 +172,12 @@ def _defaults(params: tuple[n.Param, ...], program: Program) -> Iterator[Diagnos
 
 
 def check_decimals(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report a `Decimal` that is only documentation, and defaults that are not exact."""
+    """Report the defaults of Decimals that are not exact."""
     program = context.program
-    if not names_decimal(program):
+    if not has_decimals(program):
         return
-    exact = has_decimals(program)
     for node in (node for cell in program.cells for node in walk(cell)):
-        if not exact and isinstance(node, n.TypeRef) and node.name == TYPE:
-            message = "`Decimal` is only documentation in this program, and its values are Floats"
-            yield advice("A113", message, node, 'set `edition = "2027"` in soma.toml')
-            return
-        is_decimal = exact and isinstance(node, n.Param) and node.type.name == TYPE
+        is_decimal = isinstance(node, n.Param) and node.type.name == TYPE
         if is_decimal and isinstance(node, n.Param) and isinstance(node.default, n.Float | n.Str):
             message = f"the default of '{node.name}' is not a Decimal or an Int"
             fix = f"declare `{node.name}: Decimal?`, and use `{node.name} ?? decimal(…)`"

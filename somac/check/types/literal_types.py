@@ -24,7 +24,7 @@ _LITERALS: dict[type[n.Node], Kind] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "Lis
 
 
 class LiteralTypes(Declarations):
-    """The type checker's rules, restricted to the types whose literals every edition checks."""
+    """The type checker's rules, restricted to the types that have literals."""
 
     def type(self, ref: n.TypeRef | None) -> Type:
         is_checked = ref is not None and (ref.name in BUILT_IN or ref.name in self.program.records)

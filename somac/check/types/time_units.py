@@ -1,7 +1,7 @@
 """Times that meet a number of another unit, money or text. `typecheck/units.py` infers the units.
 
 Seconds from `now()` among milliseconds are W294, or A450 if they come through a field, a slot or
-a call. Edition 2028 rejects both, so every other finding is the warning A516.
+a call. Both are errors, and every other finding is the warning A516.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ _WRONG_OPTIONS = {
 
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about code like `now() + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
-    advises = bool(context.warns)
+    advises = context.warns
     written = (call.name for body in context.bodies for call in calls(context.nodes(body.root)))
     checks_all = advises or not {"now", "format_date"}.isdisjoint(written)
     units = Units(context.program)

@@ -5,17 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
-from ...frontend.syntax.pipes import as_written
-from ...frontend.syntax.printer import expr_text
-from ...frontend.text_edits import Edit
-from ...typecheck.context import truth_test
 from ...typecheck.findings import (
     ABSENT,
     ARGUMENT_AS_TEXT,
-    INFERRED,
     INVALID_LITERAL,
     UNUSABLE_ARGUMENT,
     Mismatch,
@@ -24,7 +18,7 @@ from ...typecheck.findings import (
 from ...typecheck.rules.members import POSITIONAL_INDEX
 from ..context import CheckContext, advice
 
-_FOREIGN_SYNTAX = ("A340", "A342", "A347")
+_FOREIGN_SYNTAX = ("A340", "A342")
 """Advice that explains a type error as a habit from another language, and knows the edit."""
 
 
@@ -39,9 +33,7 @@ def with_type_errors(
     result = list(found)
     reported = {_line(d.span) for d in found if d.span and d.severity is Severity.ERROR}
     advised = {_line(d.span): at for at, d in enumerate(found) if d.span and _is_habit(d)}
-    mismatches = sorted(
-        context.types.mismatches, key=lambda one: (one.kind == INFERRED, one.kind == ABSENT)
-    )
+    mismatches = sorted(context.types.mismatches, key=lambda one: one.kind == ABSENT)
     for mismatch in mismatches:
         line = _line(mismatch.span)
         if line in reported:
@@ -62,19 +54,7 @@ def _type_error(mismatch: Mismatch) -> Diagnostic:
 
 
 def _diagnostic(trap: Trap) -> Diagnostic:
-    found = replace(advice(trap.code, trap.message, trap.node, trap.fix), edits=trap.edits)
-    test = truth_test(trap.type) if trap.by_truthiness else None
-    if test is None or not isinstance(trap.node, n.Expr):
-        return found
-    span = trap.node.span
-    if not isinstance(as_written(trap.node), n.Name | n.Field | n.Method | n.Call):
-        test = test.format("({})")
-    if span.source.text[: span.start].rstrip().endswith("!"):
-        test = f"({test})"
-    before, after = test.split("{}")
-    return replace(
-        found, edits=(Edit(span.start, span.start, before), Edit(span.end, span.end, after))
-    )
+    return replace(advice(trap.code, trap.message, trap.node, trap.fix), edits=trap.edits)
 
 
 def fixable_traps(context: CheckContext) -> Iterator[Diagnostic]:
@@ -82,17 +62,6 @@ def fixable_traps(context: CheckContext) -> Iterator[Diagnostic]:
     codes = (POSITIONAL_INDEX, ARGUMENT_AS_TEXT, INVALID_LITERAL, UNUSABLE_ARGUMENT)
     yield from (_diagnostic(trap) for trap in context.types.traps if trap.code in codes)
     yield from map(_type_error, context.types.mismatches)
-
-
-def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on JavaScript-style `x?.name`, which fails in Soma if `x` is missing."""
-    for node in (node for body in context.bodies for node in context.resolution.nodes(body)):
-        if isinstance(node, (n.Field, n.Method)) and isinstance(node.target, n.Propagate):
-            value = node.target.value
-            if context.types.of(value).cause:
-                text = expr_text(value)
-                message = f"`?` does not skip `()`: `.{node.name}` fails if `{text}` is missing"
-                yield advice("A347", message, node, f"write `({text} ?? map()).{node.name}`")
 
 
 def _is_habit(diagnostic: Diagnostic) -> bool:

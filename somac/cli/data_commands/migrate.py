@@ -145,9 +145,9 @@ def _compare_with_itself(program: str) -> Report | None:
 
 
 def is_same_version(old: Program, new: Program) -> bool:
-    """Return whether two programs have the same sources and behaviours."""
+    """Return whether two programs have the same sources."""
     texts = [sorted(source.text for source in program.sources) for program in (old, new)]
-    return texts[0] == texts[1] and old.has == new.has
+    return texts[0] == texts[1]
 
 
 def _breaks(findings: Sequence[MigrationFinding]) -> bool:
@@ -249,7 +249,6 @@ def _dry_run(check: DataCheck) -> Report:
 
 def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
-    from ...frontend.diagnostics import Severity
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
     from ...verify.data_rules import has_manifest_properties, has_properties
@@ -263,10 +262,6 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
         return {}  # no guarantee rests on a proof
     if (known := cached_verdicts(str(unit.path), program, manifest, _ASSUMPTIONS)) is not None:
         return known
-    # A program that is checked before it runs has passed already.
-    diagnostics = ()
-    if any(diagnostic.severity is Severity.ERROR for diagnostic in diagnostics):
-        return {}
     if not has_properties(program, manifest):
         return {}
     assumptions: dict[str, Any] = {}

@@ -118,7 +118,7 @@ def _explain_conflicts(folder: Path) -> None:
             )
 
 
-def _parse_without_migrations(source: Source, edition: str | None) -> ParseResult:
+def _parse_without_migrations(source: Source) -> ParseResult:
     def stripped(node: n.Node) -> n.Node:
         if isinstance(node, n.Module) and node.migrations:
             return n.Module((), (), span=node.span)
@@ -127,7 +127,7 @@ def _parse_without_migrations(source: Source, edition: str | None) -> ParseResul
             return replace(node, sections=tuple(parts))
         return node
 
-    parsed = parse(source, edition=edition)
+    parsed = parse(source)
     return ParseResult(parsed.module and rewrite(parsed.module, stripped), parsed.diagnostics)
 
 

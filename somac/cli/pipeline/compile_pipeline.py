@@ -64,17 +64,7 @@ class CompilationUnit(Frozen):
     @cached_property
     def errors(self) -> tuple[Diagnostic, ...]:
         """The errors that keep the program from running."""
-        return () if self.cached and self.cached.is_clean else _errors_of(self)
-
-    @cached_property
-    def warnings(self) -> tuple[Diagnostic, ...]:
-        """The warnings about duplicate handlers and misspelled slot properties."""
-        if self.cached and self.cached.is_clean:
-            return ()
-        from ...check.names.duplicate_declarations import duplicate_handlers
-        from ...check.storage.slot_properties import misspelt_on_slots
-
-        return (*duplicate_handlers(self.program), *misspelt_on_slots(self.program))
+        return () if self.cached else _errors_of(self)
 
     @cached_property
     def spec(self) -> ProgramSpec:
@@ -117,41 +107,18 @@ def read_runnable(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | N
 
 
 def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
-    """Return `unit` if it can run, and print its warnings. Otherwise print its errors."""
+    """Return `unit` if it can run. Otherwise print its errors."""
     if unit is None or report_diagnostics(unit.errors):
         return None
-    report_diagnostics(unit.warnings)
     return unit
 
 
 @gc_paused()
 def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
-    """Return the errors that keep a program from running.
+    from ...check import check
 
-    In every edition, they include invalid `[native]` handlers, `each` loops, `later` statements and
-    schedules, and invalid access annotations that would leave a handler open.
-    """
-    from ...check.contracts.enforced_rules import enforcement_errors
-    from ...check.contracts.policies import policy_errors
-    from ...check.contracts.settings import setting_errors
-    from ...check.effects.each_loops import step_errors
-    from ...check.effects.jobs import later_errors
-    from ...check.effects.schedules import time_errors
-    from ...check.handlers.native_handlers import native_errors
-    from ...check.http.routes import route_errors
-    from ...check.names.unknown_annotations import access_errors
-    from ...check.storage.former_names import former_name_errors
-    from ...check.storage.migrations import migration_errors
-
-    program = unit.program
-    errors = (*native_errors(program), *step_errors(program), *later_errors(program))
-    errors += (*time_errors(program), *access_errors(program), *route_errors(program))
-    errors += (*former_name_errors(program), *enforcement_errors(program), *policy_errors(program))
-    errors += (*migration_errors(program, unit.manifest), *setting_errors(program))
-    from ...check.passes import trap_errors
-
-    errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
-    return errors
+    diagnostics = check(unit.program, unit.manifest, warns=False)
+    return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
 
 
 def static_folder(unit: CompilationUnit) -> Path:
@@ -199,30 +166,26 @@ def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilati
     from ...codegen import generate, modules_of
     from ...codegen.python.templates import cache_templates_in
     from ...codegen.reuse.cell_cache import CellCache
-    from .dashboard_proofs import evidence_of
+    from ...reports.describe import promise_texts
     from .program_store import Compilation, CompiledProgram
 
     cache_templates_in(TemplateCache())
     cache = CellCache({key: cell for version in earlier for key, cell in version.cells.items()})
     with progress("compiling"):
         modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
-        is_served = unit.is_original and not (unit.origin and unit.origin.store.also)
-        evidence = evidence_of(unit.program) if is_served else {}
-    return Compilation(CompiledProgram(modules, evidence, str(static_folder(unit))), cache.used)
+        promises = {cell.name: promise_texts(cell) for cell in unit.program.live}
+    return Compilation(CompiledProgram(modules, promises, str(static_folder(unit))), cache.used)
 
 
 def _with_check(compilation: Compilation, unit: CompilationUnit, origin: Origin) -> Compilation:
     """Add what a later command needs to skip the check, and to print the same warnings."""
     from ...frontend.diagnostic_renderer import render
 
-    checked = (*unit.errors, *unit.warnings)
-    printed = (*origin.diagnostics, *checked)
     plain, coloured = (
-        "".join(f"{render(x, colour=on)}\n" for x in printed) for on in (False, True)
+        "".join(f"{render(x, colour=on)}\n" for x in origin.diagnostics) for on in (False, True)
     )
     return compilation._replace(
         inputs=origin.inputs,
         warnings=(plain, coloured),
-        is_clean=not checked,
         test_files=[*map(str, origin.store.also)],
     )

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
-
-from somart.core.model.program_spec import CellEvidence
 
 from ...compiled_program import CompiledModules
 from ...input_files import Digests
@@ -28,26 +26,24 @@ class CompiledProgram(NamedTuple):
     """A compiled program, its check results for the dashboard, and its `/static/` folder."""
 
     modules: CompiledModules
-    evidence: dict[str, CellEvidence]
+    promises: dict[str, list[str]]
     static: str
 
     def spec(self) -> ProgramSpec:
         """Import the modules and return the program's spec."""
-        return replace(self.modules.load(), evidence=self.evidence)
+        return replace(self.modules.load(), promises=self.promises)
 
 
 class Compilation(NamedTuple):
     """A program that can run for as long as its `inputs` are unchanged, if it has any.
 
     Its `cells` serve later versions too. `warnings` are as printed, without colour and with it.
-    If it `is_clean`, the check has added none of them.
     """
 
     program: CompiledProgram
     cells: Mapping[str, StoredCell]
     inputs: Digests | None = None
     warnings: tuple[str, str] = ("", "")
-    is_clean: bool = False
     test_files: Sequence[str] = ()
 
 
@@ -66,10 +62,9 @@ class ProgramStore:
     def latest(self) -> Compilation | None:
         if (data := load_bytes(self.path, self._form)) is None:
             return None
-        (texts, lines, sources, stages), evidence, static, *others = json.loads(data)
+        (texts, lines, sources, stages), promises, static, *others = json.loads(data)
         modules = CompiledModules(texts, _rows(lines), sources, _rows(stages))
-        evidence = {name: _evidence(**fields) for name, fields in evidence.items()}
-        return Compilation(CompiledProgram(modules, evidence, static), *others)
+        return Compilation(CompiledProgram(modules, promises, static), *others)
 
     def complete(self) -> Compilation | None:
         """Return the latest compilation if it was checked, and had the same test files."""
@@ -85,16 +80,11 @@ class ProgramStore:
     def save(self, compilation: Compilation) -> None:
         """Replace the latest compilation. If the cache is unwritable, this object still has it."""
         self.latest = compilation
-        (modules, evidence, static), *others = compilation
-        fields = {name: asdict(cell) for name, cell in evidence.items()}
-        data = (modules.texts, modules.lines, modules.sources, modules.stages), fields, static
+        (modules, promises, static), *others = compilation
+        data = (modules.texts, modules.lines, modules.sources, modules.stages), promises, static
         text = json.dumps([*data, *others], check_circular=False, separators=(",", ":"))
         store_bytes(self.path, self._form, text.encode())
 
 
 def _rows(table: dict[str, list[list[Any]]]) -> dict[str, list[Any]]:
     return {name: list(map(tuple, rows)) for name, rows in table.items()}
-
-
-def _evidence(unbounded: list[str], promises: list[str], **others: Any) -> CellEvidence:
-    return CellEvidence(unbounded=tuple(unbounded), promises=tuple(promises), **others)

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 from somart.core.errors import no_handler, wrong_arity
 from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
-from somart.core.executor.interior_runner import first_child_handler
 from somart.core.validation.declared_types import BytesType, DecimalType, FormattedType, Type
 from somart.core.validation.handler_signature import ContractRegistry, ValidationError
 from somart.core.validation.request_type import COMMAND_LINE, request_value, with_request
@@ -43,18 +42,7 @@ class CallRejection:
     code: int = MISUSE
 
 
-@dataclass(frozen=True, slots=True)
-class InteriorRun:
-    """A run of a program with an interior.
-
-    It initializes the slots, runs the `runtime` section and then, if there are arguments, calls the
-    first interior handler.
-    """
-
-    args: tuple[Value, ...]
-
-
-Call = EntryCall | InteriorRun | CallRejection
+Call = EntryCall | CallRejection
 
 
 def choose_call(
@@ -77,12 +65,6 @@ def ambiguity(program: Program, entry: EntryCall, words: Sequence[str], signal: 
     if len(names) < 2 or _wanted(words, signal) == chosen:
         return ""
     return f"several cells handle '{entry.handler}'; calling {chosen}. Write {' or '.join(names)}"
-
-
-def is_recorded(program: Program, entry: EntryCall) -> bool:
-    """Return whether the handler has the `[record]` annotation."""
-    found = _find(program, entry)
-    return found is not None and "record" in found[1].annotations
 
 
 # --- handler selection ----------------------------------------------------------------------------
@@ -125,21 +107,14 @@ def _choose_inside(
     if signal is not None:
         entry = EntryCall(spec.live[0].soma_name, signal, tuple(words))
         return _checked(program, spec, entry, words)
-    first = first_child_handler(spec)
-    if first is None or not words:
-        return InteriorRun(())
-    entry = EntryCall(*first, tuple(words))
-    if _starts_with_name(words) and _may_change(program, entry):
-        return _rejection(program, words, MISUSE)
-    checked = _checked(program, spec, entry, words)
-    return InteriorRun(checked.args) if isinstance(checked, EntryCall) else checked
+    return _rejection(program, words, MISUSE)
 
 
 def _may_change(program: Program, entry: EntryCall) -> bool:
     from ...codegen import may_change
 
     found = _find(program, entry)
-    return found is None or is_recorded(program, entry) or may_change(program, found[1])
+    return found is None or may_change(program, found[1])
 
 
 def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRejection:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
-
 import trio
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -22,15 +20,13 @@ def call_on_database(
     spec: ProgramSpec,
     entry: EntryCall,
     storage: StandaloneEngine | DatabaseStorage,
-    recording: AbstractContextManager[object],
 ) -> Value:
     """Return the result of a call, without running `on init`, jobs or timers. Raises SomaError."""
 
     async def call() -> Value:
         async with loaded_app(spec, storage, timers=False) as (app, work):
             await work.deploy.build_indexes()
-            with recording:
-                return await _invoke(app, entry)
+            return await _invoke(app, entry)
 
     try:
         return trio.run(call, clock=event_loop_clock())

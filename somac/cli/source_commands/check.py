@@ -78,19 +78,9 @@ def check_outcome(
         return CheckOutput([["", _rendered(errors) + _explain_hint(errors)]], 1), None
     findings = [*about_manifest, *loaded.diagnostics, *check(loaded.program, manifest)]
     findings = list(map(with_bounds_enforced, findings))
-    short = [
-        d
-        for d in findings
-        if d.severity is Severity.ERROR or not (is_advice(d) or d in about_manifest)
-    ]
     merged = _streams_are_merged()
     if as_json:
         parts = [[json_report(findings, path, strict), ""]]
-    elif as_json:
-        parts = [
-            ["", _rendered([d for d in findings if d not in short])],
-            [json_report(short, path), ""],
-        ]
     else:
         parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
     failed = fails(findings, strict)
@@ -130,20 +120,3 @@ def _explain_hint(found: Sequence[Diagnostic]) -> str:
         return ""
     others = f" (also {', '.join(codes[1:])})" if len(codes) > 1 else ""
     return f"more: soma explain {codes[0]}{others}\n"
-
-
-def is_advice(diagnostic: Diagnostic) -> bool:
-    """Return whether this is advice, which the short report omits (design/tooling.md)."""
-    return diagnostic.code.startswith("A") and diagnostic.severity is not Severity.ERROR
-
-
-def parse_files(paths: Sequence[str]) -> int:
-    """Run `soma parse FILE…`, printing `ok PATH` or `error PATH: message` for each file."""
-    from ...load import load
-
-    failed = False
-    for path in paths:
-        errors = [d for d in load(path).diagnostics if d.severity is Severity.ERROR]
-        failed = failed or bool(errors)
-        print(f"error {path}: {errors[0].message}" if errors else f"ok {path}", flush=True)
-    return int(failed)

@@ -7,24 +7,29 @@ from functools import partial
 from pathlib import Path
 
 from ...autofix import Fix, apply_edits, find_fixes, token_fixes
+from ...frontend.diagnostics import Severity
 from ...load import load, os_message, read_source
+from ...manifest import load_manifest
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stdout, report_diagnostics
 from .check import check_program
 from .folder_programs import FolderPrograms
-from .upgrade import keep_digests, programs_with_migrations, upgrade
+from .project_fixes import fix_project, keep_digests, programs_with_migrations
 
 
-def fix_program(path: str, as_json: bool, accept_changes: bool = False) -> int:
+def fix_program(path: str, as_json: bool) -> int:
     """Run `soma fix FILE [--json]`. Return 1 if it cannot fix the file, 0 even if errors remain."""
-    return with_deep_stack(partial(_fix, path, as_json, accept_changes))
+    return with_deep_stack(partial(_fix, path, as_json))
 
 
-def _fix(path: str, as_json: bool, accept_changes: bool) -> int:
+def _fix(path: str, as_json: bool) -> int:
     try:
         text = read_source(Path(path))
     except OSError as error:
         print_error(f"cannot read '{path}': {os_message(error)}")
+        return 1
+    errors = [d for d in load_manifest(path)[1] if d.severity is Severity.ERROR]
+    if report_diagnostics(errors):  # such as an older edition, whose code a fix would misread
         return 1
     folder, main = FolderPrograms(Path(path)), Path(path).resolve()
     originals = programs_with_migrations(folder)
@@ -46,9 +51,9 @@ def _fix(path: str, as_json: bool, accept_changes: bool) -> int:
             print_error(f"cannot write '{path}': {os_message(error)}")
             return 1
     try:
-        fixes = (*fixes, *upgrade(folder, accept_changes), *keep_digests(folder, originals))
+        fixes = (*fixes, *fix_project(folder), *keep_digests(folder, originals))
     except OSError as error:
-        print_error(f"cannot upgrade '{error.filename or path}': {os_message(error)}")
+        print_error(f"cannot write '{error.filename or path}': {os_message(error)}")
         return 1
     if as_json:
         print_stdout(json_report(fixes, path))
@@ -71,13 +76,10 @@ def json_report(fixes: tuple[Fix, ...], path: str) -> str:
     """Return the applied fixes and the remaining diagnostics as indented JSON."""
     from ...check import check
     from ...check.report import json_report as check_report
-    from ...manifest import load_manifest
-    from .check import is_advice
 
     program = load(path).program
     left = check(program, load_manifest(path)[0]) if program is not None else ()
-    reports_all = program is not None
-    remaining = json.loads(check_report([d for d in left if reports_all or not is_advice(d)]))
+    remaining = json.loads(check_report(left))
     report = {
         "applied": len(fixes),
         "fixes": [{"kind": f.kind, "line": f.line, "message": f.message} for f in fixes],

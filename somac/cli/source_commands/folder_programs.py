@@ -12,7 +12,6 @@ from ...check.context import CheckContext
 from ...formatter import format_text
 from ...frontend.base.gc_pause import gc_paused
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import edition_of
 from ...load import LoadResult, load, load_text, read_source
 from ...manifest import load_manifest
 from ..base.atomic_write import write_in_place
@@ -25,7 +24,6 @@ Texts = Mapping[Path, str]
 @dataclass
 class _Version:
     texts: Texts
-    edition: str | None
     loaded: LoadResult
 
     @cached_property
@@ -55,16 +53,16 @@ class FolderPrograms:
 
     def load(self, main: Path, texts: Texts | None = None) -> LoadResult:
         """Load a program as it would be if some files had new `texts`."""
-        return self._version(main, texts or {}, edition_of(main)).loaded
+        return self._version(main, texts or {}).loaded
 
     def context(self, main: Path, texts: Texts | None = None) -> CheckContext | None:
         """Return the context in which to check a program, or None if it cannot be loaded."""
         program = self.load(main, texts).program
         return None if program is None else CheckContext(program, load_manifest(main)[0])
 
-    def errors(self, texts: Texts, edition: str) -> list[Diagnostic]:
-        """Return the errors that the programs would have with new `texts` in an edition."""
-        return [d for main in self.mains for d in self._version(main, texts, edition).errors]
+    def errors(self, texts: Texts) -> list[Diagnostic]:
+        """Return the errors that the programs would have with new `texts`."""
+        return [d for main in self.mains for d in self._version(main, texts).errors]
 
     def write(self, texts: Texts, keeps_format: bool = True) -> None:
         """Write the changed files, and keep those formatted that were. Raises OSError."""
@@ -75,19 +73,19 @@ class FolderPrograms:
                 was_formatted = keeps_format and format_text(old).text == old
                 write_in_place(file, (was_formatted and format_text(text).text) or text)
 
-    def _version(self, main: Path, texts: Texts, edition: str | None) -> _Version:
+    def _version(self, main: Path, texts: Texts) -> _Version:
         changed = {file: text for file, text in texts.items() if text != read_source(file)}
         latest = self._latest.get(main)
-        if latest is None or (latest.texts, latest.edition) != (changed, edition):
-            latest = self._latest[main] = _Version(changed, edition, _load(main, changed, edition))
+        if latest is None or latest.texts != changed:
+            latest = self._latest[main] = _Version(changed, _load(main, changed))
         return latest
 
 
 @gc_paused()
-def _load(main: Path, texts: Texts, edition: str | None) -> LoadResult:
+def _load(main: Path, texts: Texts) -> LoadResult:
     try:
         text = texts[main.resolve()] if main.resolve() in texts else read_source(main)
     except OSError:
         return load(main)  # which reports why
     with cached_parser(str(main)) as parser:
-        return load_text(text, str(main), texts, edition, parser=parser)
+        return load_text(text, str(main), texts, parser=parser)

@@ -147,6 +147,5 @@ MANIFEST = """\
 [package]
 name = {name}
 version = "0.1.0"
-edition = "2028"
 entry = "main.cell"
 """

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from functools import partial
 
 from ...access.comparison import changes_since
-from ...access.table import Table
 from ...access.table_file import (
     WRITE_COMMAND,
     InvalidAccessFile,
@@ -18,7 +17,6 @@ from ...access.table_file import (
 from ...frontend.base.gc_pause import gc_paused
 from ...input_files import access_path
 from ...reports.access_verdict import AccessReview
-from ...verify.access_table import AccessTable
 from ...verify.data_rules import as_verified
 from ...verify.results.findings import Finding
 from ..base.atomic_write import write_in_place
@@ -27,7 +25,6 @@ from ..base.source_discovery import importing_entry
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from ..pipeline.access_decision import access_table_of, passes_check
 from ..pipeline.compile_pipeline import CompilationUnit, read
-from ..pipeline.result_cache import model_cache
 
 
 def show_access(path: str, writes: bool, checks: bool) -> int:
@@ -51,8 +48,8 @@ def _show(unit: CompilationUnit) -> int:
 
 def _check(unit: CompilationUnit) -> int:
     review = AccessReview(as_verified(unit.program, unit.manifest)[0])
-    with progress("comparing access"), model_cache(str(unit.path)) as cache:
-        review.decide(unit.manifest, cache)
+    with progress("comparing access"):
+        review.decide(unit.manifest)
     if not (findings := review.findings()):
         print_error(f"{access_path(unit.path)} does not exist; record it with `{WRITE_COMMAND}`")
         return 1
@@ -83,10 +80,8 @@ def _record(unit: CompilationUnit) -> int:
     except InvalidAccessFile:
         print_stderr(f"note: {path} cannot be read, so review all of its lines")
         recorded = None
-    if isinstance(recorded, AccessTable):
-        print_stderr(f"note: {path} had format 1, so review all of its lines")
     outcome = "Review it, and commit it."
-    if isinstance(recorded, Table):
+    if recorded is not None:
         with progress("comparing access"):
             changes = changes_since(recorded, table, unit.program, unit.manifest)
         for change in changes:

@@ -1,7 +1,7 @@
 """Decides which of the checker's types are certain at run time, so that code may rely on them.
 
-They are certain since edition 2028, where conversions enforce them, unless `[serve] types` is
-"loose" or the program has type errors. Tests may break them, and `[native]` handlers have others.
+They are certain, because conversions enforce them, unless `[serve] types` is "loose" or the
+program has type errors. Tests may break them, and `[native]` handlers have others.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.jobs import job_calls
 from ...resolve.code.scopes import Var
 from ...typecheck import infer
 from ...typecheck.model import Type
@@ -68,7 +67,7 @@ class CheckedTypes:
             if routine.handler is not None and not routine.native:
                 variables = (v for v in routine.scopes.function.variables if v.origin == "param")
                 declared = self.types.declarations.accepted(routine.handler)
-                if self.trusts(routine) or self._is_only_requested(routine):
+                if self.trusts(routine):
                     yield from zip(variables, map(self._exactly, declared), strict=True)
 
     def is_certain(self, checked: Type) -> bool:
@@ -77,21 +76,3 @@ class CheckedTypes:
 
     def _exactly(self, checked: Type) -> str:
         return checked.kind if self.is_certain(checked) and not checked.absence else ANY
-
-    def _is_only_requested(self, routine: Routine) -> bool:
-        """Return whether a route is called only from outside, where its arguments are validated.
-
-        In older editions, `soma run` validates only for a handler that changes something.
-        """
-        if not (routine.handler and routine.handler.routes and routine.changes):
-            return False
-        program = self._routines.program
-        jobs = job_calls(program)
-        deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
-        callers = self._routines.graph.callers(routine.source)
-        is_well_typed = not self.types.mismatches
-        return (
-            is_well_typed
-            and all(edge.caller.is_test for edge in callers)
-            and all(body.root is not routine.body for body in deferred)
-        )

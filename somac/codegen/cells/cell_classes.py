@@ -78,11 +78,6 @@ Property = tuple[object, ...]
 """The name of a slot's or a state machine's property, followed by its arguments."""
 
 
-class RuntimeEntry(NamedTuple):
-    class_name: str
-    args: tuple[object, ...]
-
-
 class Slot(NamedTuple):
     span: Span
     attribute: str
@@ -110,7 +105,6 @@ class StateMachine(NamedTuple):
     shared: bool
     table: str | None
     renamed: dict[str, str]
-    any_id: bool
     awaited: dict[str, list[str]]
 
 
@@ -185,7 +179,6 @@ class CellClass(NamedTuple):
     path: str
     kind: str
     children: list[str]
-    awaits: list[str]
     enqueues_jobs: bool
     counters: list[str]  # of the cells from which its handlers have moved
     has_unique_jobs: bool  # or jobs with `each`, which need the status table too
@@ -196,7 +189,6 @@ class CellClass(NamedTuple):
     shareable: bool
     is_local: bool
     unshared: tuple[str, ...]
-    runtime: list[RuntimeEntry] | None
     migrations: list[Migration] | None
     workflows: list[str]  # the expression of each `WorkflowSpec`
     machines: list[StateMachine]
@@ -247,7 +239,6 @@ class CellClass(NamedTuple):
         }
         return {
             *(name for name, used in needed.items() if used),
-            *(entry.class_name for entry in self.runtime or ()),
             *(timer.keyword for timer in self.timers),
             *(test.decorator for test in self.tests),
         }
@@ -275,7 +266,6 @@ class CellLowering:
     def _declare(self) -> CellClass:
         cell = self.cell
         children = [child for section in sections(cell, n.Interior) for child in section.cells]
-        declarations = [one for face in sections(cell, n.Face) for one in face.declarations]
         enqueuing = list(self._laters())
         return CellClass(
             span=cell.span,
@@ -284,9 +274,6 @@ class CellLowering:
             path=self._stored.path(cell),
             kind=cell.kind,
             children=[self._routines.names.of(child).class_name for child in children],
-            awaits=[
-                d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
-            ],
             enqueues_jobs=bool(enqueuing) or drops_workflow(cell),
             counters=self._former_cells(),
             has_unique_jobs=any(map(is_unique, enqueuing))
@@ -298,7 +285,6 @@ class CellLowering:
             shareable=is_shared(self._routines.program, self.cell),
             is_local=is_local(cell),
             unshared=unshared_parts(self._routines.program, cell),
-            runtime=self._runtime_entries(),
             migrations=migrations_of(self._routines, cell, self._module.plans),
             workflows=_workflow_specs(self._routines.program, cell),
             machines=list(self._machines()),
@@ -358,12 +344,6 @@ class CellLowering:
         shards = shards_of(self.cell)
         return {**found, **({"shards": shards} if shards[1:] else {})}
 
-    def _runtime_entries(self) -> list[RuntimeEntry] | None:
-        bare = any(not section.cells for section in sections(self.cell, n.Interior))
-        if not bare:  # an interior without cells also makes `run` print the state
-            return None
-        return []
-
     def _slots(self) -> Iterator[Slot]:
         declared = [slot for memory in sections(self.cell, n.Memory) for slot in memory.slots]
         last = {slot.name: slot for slot in declared}  # the last declaration of a name counts
@@ -389,8 +369,6 @@ class CellLowering:
             "table": self._former(slot),
             "tuple_key": tuple_key(slot),
             "int_keys": has_int_keys(program, slot.type),
-            "fully_listed": slot.name in self._module.fully_listed,
-            "any_key": slot.name in self._module.any_key,
             "unique": unique,
         }
         plans, declared = plans_for(program, self.cell), (self.cell, slot)
@@ -423,7 +401,6 @@ class CellLowering:
                     shared=is_shared(self._routines.program, self.cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
-                    any_id=True,
                     awaited=jobs_by_state(self._routines.program, self.cell, machine),
                 )
 
@@ -534,7 +511,6 @@ class CellLowering:
             "signed": access and access.signed,
             "also": access
             and [{"roles": any_of.roles, "signed": any_of.signed} for any_of in access.also],
-            "record": "record" in handler.annotations,
             "outside": is_outside(routine.source),
             "was": self._former(handler),
             "python": function and ("process" if function.process else "thread"),
@@ -570,8 +546,7 @@ class CellLowering:
             "row_bound": row_bound(program, routine.source),
         }
         given = {name: value for name, value in facts.items() if value}
-        changes = "record" in handler.annotations or routine.changes
-        return given if changes else {**given, "changes": False}
+        return given if routine.changes else {**given, "changes": False}
 
     def _result_type(self, routine: Routine) -> str | None:
         returns = self._module.responses.value(routine)

@@ -92,7 +92,7 @@ class RuleLowering:
                     parts = tuple(self._invariant_parts(routine, f"_invariant_{number}", tables))
                     title = without_qualifiers(expr_text(expr), expr)
                     spec = RuleSpec(INVARIANT, title, self._digest(routine), parts)
-                    yield spec._replace(slots=tables, lenient=False)
+                    yield spec._replace(slots=tables)
 
     def _invariant_parts(
         self, routine: Routine, method: str, tables: Sequence[str]

@@ -26,7 +26,6 @@ def api_comments(program: Program) -> dict[str, str]:
         text = comment_above(source, start, "///")
         if text and isinstance(node, n.Handler):
             comments[f"{name} summary"] = " ".join(_SENTENCE_END.split(text)[0].split())
-        # Older programs were written when no client could read their `//` comments.
         if not text:
             text = comment_above(source, start)
         if text:

@@ -15,7 +15,7 @@ from ...frontend.declarations.migrations import (
     steps_of,
     type_after,
 )
-from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...frontend.syntax.printer import type_text
 from ...plan.program_plans import plans_of
 from ...resolve.annotations.job_conversions import is_converted_on_read
@@ -70,7 +70,7 @@ def migrations_of(
 ) -> list[Migration] | None:
     """Return a cell's migrations, or None if no version of it can have any."""
     declared = sections(cell, n.Migration)
-    if cell.kind not in LIVE_KINDS:
+    if cell.kind != "cell":
         return None
     if consistency_of(cell) not in (None, "strong"):
         return None

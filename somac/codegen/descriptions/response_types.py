@@ -13,7 +13,6 @@ from somart.core.values.media_types import is_json
 
 from ...frontend import nodes as n
 from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_handlers
-from ...frontend.program import sections
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.code.alternatives import alternatives
 from ...resolve.code.bodies import Body
@@ -54,32 +53,23 @@ class ResponseAnalysis:
         self._authenticators = {id(handler.body) for _, handler in authenticators}
 
     def value(self, routine: Routine) -> n.TypeRef | None:
-        """Return a handler's result type, or None if it is unknown.
+        """Return a handler's declared or else inferred result type, or None if it is unknown."""
+        known = self._declared(routine) or inferred_type(self._routines.program, routine.source)
+        if known is None and routine.result in _NAMED:
+            return n.TypeRef(_NAMED[routine.result])
+        return known
 
-        The type comes from the handler's or the face's declaration, or from type inference. If they
-        conflict, the inferred type wins, except where results are checked.
-        """
-        proven = _NAMED.get(routine.result, "")
-        declared = _declared(routine)
-        if declared is not None:
-            return declared
-        if declared is None:
-            inferred = inferred_type(self._routines.program, routine.source)
-            if inferred is not None:
-                return inferred
-        known = declared is None or declared.name in _NAMED.values()
-        if proven and known and (declared is None or declared.name != proven):
-            return n.TypeRef(proven)
-        return declared
+    def _declared(self, routine: Routine) -> n.TypeRef | None:
+        return infer(self._routines.program).declarations.result_ref(routine.source)
 
     def is_inferred(self, routine: Routine) -> bool:
         """Return whether `value` gives a type that the program does not declare."""
-        return self.value(routine) is not _declared(routine)
+        return self.value(routine) is not self._declared(routine)
 
     def shape(self, routine: Routine) -> object:
         """Return the `inferred_shape` of an undeclared result that a client may receive."""
         routines = self._routines
-        if self._is_hidden(routine) or _declared(routine) is not None:
+        if self._is_hidden(routine) or self._declared(routine) is not None:
             return None
         return inferred_shape(routines.program, routine.source)
 
@@ -180,16 +170,6 @@ class ResponseAnalysis:
 def _must_be_listed(response: str, bodies: Bodies) -> bool:
     """Return whether the runtime cannot assume the bodies of a response."""
     return bool(bodies) and (not response or bodies != [MESSAGE_BODY])
-
-
-def _declared(routine: Routine) -> n.TypeRef | None:
-    if routine.handler is not None and routine.handler.returns is not None:
-        return routine.handler.returns
-    for face in sections(routine.cell, n.Face):
-        for item in face.declarations:
-            if isinstance(item, n.Signature) and item.name == routine.name:
-                return item.returns
-    return None
 
 
 def _response(args: Sequence[n.Node]) -> str:

@@ -71,8 +71,7 @@ def _local_call(
 def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
     """Return the `meant=` argument with a suggestion for an undefined function, or ""."""
     # `check` has reported any misspelled handler, and this code must not depend on them all.
-    handlers = ()
-    near = None if piped else suggest(name, handlers)
+    near = None if piped else suggest(name, ())
     return f", meant={string(near)}" if near is not None else ""
 
 

@@ -53,14 +53,13 @@ def variant(lowering: Lowering, target: VariantCall, name: str, args: Sequence[n
 
 
 def record(lowering: Lowering, node: n.Record) -> PyExpr:
-    """Lower a struct variant or a record literal, which has a `_type` before edition 2028."""
+    """Lower a struct variant or a record literal."""
     info = lowering.routines.program.variants.get(node.name)
     values = lowering.operands([value for _, value in node.fields])
     names = [name for name, _ in node.fields]
     items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
     if info is None or info.decl.shape != "struct":
-        mark = []
-        return PyExpr("{" + ", ".join([*mark, *items]) + "}", k.ANY)
+        return PyExpr("{" + ", ".join(items) + "}", k.ANY)
     for name, _ in info.decl.fields:
         if name not in names:
             message = f"variant '{node.name}' missing field '{name}'"

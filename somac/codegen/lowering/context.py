@@ -27,8 +27,6 @@ class ModuleContext:
     responses: ResponseAnalysis
     straight_line: StraightLineCode
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
-    fully_listed: frozenset[str] = frozenset()  # slots that reject reserved keys
-    any_key: frozenset[str] = frozenset()  # slots that have none
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
     key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell
     query_methods: dict[int, QueryMethods] = field(default_factory=dict)  # likewise

@@ -133,7 +133,7 @@ def _has_constraints(lowering: Lowering, slot: n.Slot) -> bool:
 
 
 def _stored(lowering: Lowering, slot: n.Slot, value: PyExpr) -> str:
-    """Return a value for a slot. With an edition or constraints, it passes the slot's codec."""
+    """Return a value for a slot, checked against the slot's declared type."""
     declarations = lowering.types.declarations
     wanted = declarations.type(slot.type).element
     if wanted.ref is None:

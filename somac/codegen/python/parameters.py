@@ -26,16 +26,17 @@ class ParameterWriter:
         self.types = PythonTypes(kinds.routines)
         self._declarations = kinds.types.declarations
         self._assigned = kinds.variables
-        self._free = set()
 
     def annotations(self, routine: Routine) -> dict[Var, str]:
         """Return the annotation of each parameter of a handler."""
         variables = (v for v in routine.scopes.function.variables if v.origin == "param")
         params = routine.handler.params if routine.handler else ()
         found = {}
-        for at, (var, param) in enumerate(zip(variables, params, strict=False)):
-            free = var in self._assigned or (id(routine.body), at) in self._free
-            found[var] = "Value" if free else self.types.of(self._declarations.type(param.type))
+        for var, param in zip(variables, params, strict=False):
+            is_assigned = var in self._assigned
+            found[var] = (
+                "Value" if is_assigned else self.types.of(self._declarations.type(param.type))
+            )
         return found
 
     def of(self, routine: Routine, use: Callable[[str], str], is_typed: bool = True) -> list[str]:

@@ -75,8 +75,8 @@ class Summaries:
     def of_program(self) -> Summary:
         """Yield what any code may depend on, besides the declarations."""
         context, routines, program = self._context, self._routines, self._program
-        yield program.edition, context.fully_listed, context.any_key, self._streams_files
-        yield True, routines.passes_failures, self._types.reads_failures
+        yield self._streams_files
+        yield routines.passes_failures, self._types.reads_failures
         yield context.effects.lambdas, context.kinds.checked.assumptions
         yield context.parameters.types.hidden, has_links(program)
         for cell in program.live:

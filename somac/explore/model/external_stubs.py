@@ -199,7 +199,7 @@ class StubEnvironment(ClockOverride):
             outcomes.insert(FAILURE, {"status": 0, **failure} if with_status else failure)
             self._responses[with_status, url, repr(sent)] = outcomes
         response = self.draw(HTTP, url, outcomes)
-        head = response if with_status else error_of(response, True) or {"status": 200}
+        head = response if with_status else error_of(response) or {"status": 200}
         begin_effect()
         end_request(method, head["status"] if type(head.get("status")) is int else 0)
         return response

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
-from ...frontend.program import LIVE_KINDS, Program
+from ...frontend.program import Program
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.effects import effects_of
@@ -32,7 +32,7 @@ class Influence:
         errors = (part for _, check in checks for part in children(check)[1:])
         self._in_errors = {id(node) for part in errors for node in walk(part)}
         """The nodes that only compute the error of a rejected call."""
-        live = (body for body in graph.bodies if body.cell.kind in LIVE_KINDS)
+        live = (body for body in graph.bodies if body.cell.kind == "cell")
         results = used_results(program)
         self._used = {id(used.root) for body in live for used in results[id(body.root)]}
         self._checking = {id(body.root) for body in graph.reaching(body for body, _ in checks)}
@@ -56,7 +56,7 @@ class Influence:
 
     def may_follow_write(self, body: Body, part: n.Node) -> bool:
         """Return whether the transaction may have written something when `part` begins."""
-        if any(edge.caller.cell.kind in LIVE_KINDS for edge in self._graph.callers(body)):
+        if any(edge.caller.cell.kind == "cell" for edge in self._graph.callers(body)):
             return True
         start = part.span.start
         begun = [node for node in walk(body.root) if node.span.start < start]
@@ -80,7 +80,7 @@ class Influence:
         if not self.has_used_result(body) and id(body.root) not in self._checking:
             return []
         edges = (edge for edge in self._graph.callers(body) if id(edge.node) not in self._in_errors)
-        callers = (edge.caller for edge in edges if edge.caller.cell.kind in LIVE_KINDS)
+        callers = (edge.caller for edge in edges if edge.caller.cell.kind == "cell")
         return [*callers, *self._callbacks.get(id(body.root), ())]
 
     def _started(self, body: Body, nodes: Iterable[n.Node]) -> Iterator[Body]:

@@ -207,7 +207,7 @@ def _collect_string_hints(node: n.Node, hints: ValueHints) -> None:
             if has_trait(name, "affix") and (subject := _subject(text)) is not None:
                 around = [part + id_ if name == "starts_with" else id_ + part for id_ in IDS[:2]]
                 hints.texts.setdefault(subject, []).extend(around)
-        case n.Let(name, n.Call("from_json", (n.Name(text),))):
+        case n.Let(name, n.Call("from_json", (n.Name(text),) | (n.Name(text), n.Str("Any")))):
             hints.parsed[text] = name
         case n.Match(subject, arms):
             for pattern in (pattern for arm in arms for pattern in arm.patterns):

@@ -57,7 +57,7 @@ def _results(node: n.Node | None) -> Iterator[int]:
     match node:
         case n.Block((*_, last)) | n.ExprStmt(last) | n.Try(last) | n.Arm(body=last):
             yield from _results(last)
-        case n.For(body=block) | n.While(body=block):  # Without an edition, a loop has a value.
+        case n.For(body=block) | n.While(body=block):
             yield from _results(block)
         case n.If(_, then, otherwise):
             yield from (*_results(then), *_results(otherwise))

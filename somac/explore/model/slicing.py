@@ -13,7 +13,7 @@ from somart.core.base.lazy_dataclass import Frozen
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.row_rules import change_of
-from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
+from ...frontend.program import Program, sections, slots_of
 from ...resolve.access.policies import policies_at
 from ...resolve.access.rights import is_exempt
 from ...resolve.code.bodies import Body
@@ -87,7 +87,7 @@ class Slicer:
         self._effects = effects_of(program)
         self._jobs = job_targets(program)
         self._python = {id(body.root): self._python_results(body) for body in self._graph.bodies}
-        bodies = [body for body in self._graph.bodies if body.cell.kind in LIVE_KINDS]
+        bodies = [body for body in self._graph.bodies if body.cell.kind == "cell"]
         self._rules = [body for body in bodies if body.kind == "rule"]
         self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
         self._reads = {(body.cell.name, body.name): used.reads for body, used in self._starts}

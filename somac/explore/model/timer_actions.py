@@ -367,7 +367,7 @@ class TimeActions:
 
     def _end_job(self, table: TableHandle, key: Key, job: Job, result: Any) -> None:
         """Record the result of a job's handler, or raise if it counts as a failure."""
-        check_result(job, result, True)
+        check_result(job, result)
         if job.stage == CALL:
             record_end(self._world.app, (table, key), job, result)
 
@@ -421,7 +421,7 @@ class TimeActions:
             if job.stage == CALL and info is not None and info.outside and not job.cancelled:
                 results: list[Any] = []
                 attempted = world.run(lambda: _then(invoke(), results.append))
-                reason = attempted.error or error_of(results[0], True)
+                reason = attempted.error or error_of(results[0])
                 # Even after a success, the response may be lost.
                 if not (reason or any(draw.index for draw in world.stubs.draws)):
                     reason = world.stubs.draw(JOB, "the job", (None, NO_RESPONSE))

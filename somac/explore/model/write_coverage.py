@@ -18,7 +18,7 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import child_fields, walk
-from ...frontend.program import LIVE_KINDS, Program
+from ...frontend.program import Program
 from ...frontend.source import Span
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
@@ -54,7 +54,7 @@ class _Instrumenter:
 
     def __init__(self, program: Program) -> None:
         self._graph = graph = call_graph(program)
-        bodies = [body for body in graph.bodies if body.cell.kind in LIVE_KINDS]
+        bodies = [body for body in graph.bodies if body.cell.kind == "cell"]
         self._bodies = {id(body.root): body for body in self._running(program, bodies)}
         self._influence = Influence(program)
         self._generated = program.generated_spans

@@ -42,12 +42,11 @@ class Target(Enum):
     POLICY = "a policy"
     MIGRATION = "a migration"
     RENAMED = "a renamed declaration"
-    TOOL = "a tool"
 
 
 HANDLER_TARGETS = (Target.HANDLER, Target.ROUTE, Target.GET_ROUTE, Target.HOOK, Target.WEBSOCKET)
 """The targets that a handler with a body can be."""
-HIDDEN_ANNOTATIONS = ("deterministic", "native", "record")
+HIDDEN_ANNOTATIONS = ("deterministic", "native")
 """The annotations that completion omits, because new programs rarely need them."""
 
 
@@ -132,7 +131,6 @@ cells#handlers
     deterministic           HANDLER        it uses no clock, randomness, network or files
 
 command-line#recording-and-replaying
-    record                  HANDLER        `soma run` records its calls
 
 cells#native-handlers
     native                  HANDLER        restricted, statically typed code
@@ -154,8 +152,8 @@ cells#memory
     capacity(1000)          SLOT           limits the number of entries
     evict(lru)              SLOT           the eviction policy of a full slot
     encrypted               SLOT           data is encrypted at rest
-    max_key_bytes(64)       SLOT           maximum key size, for the memory budget
-    max_value_bytes(1024)   SLOT           maximum value size, for the memory budget
+    max_key_bytes(64)       SLOT           larger keys are rejected
+    max_value_bytes(1024)   SLOT           larger values are rejected
     public                  SLOT           needs no row policy
     private                 SLOT           only its own cell uses it
     reference               SLOT           every database holds all rows
@@ -272,8 +270,7 @@ schema-changes#numbered-migrations
 cells#rare-declarations
     replicated(3)           SLOT           the number of stored copies
     sampled                 SLOT           reads may be sampled
-    max_element_bytes(1024)   SLOT         maximum log entry size, for the memory budget
-    capability: "net"       TOOL           what it may access
+    max_element_bytes(1024)   SLOT         larger items of a List are rejected
 """
 
 

@@ -14,7 +14,7 @@ does not show them:
 * `as String` accepts every value, which the builtin converts or ignores. One of another type gets
   the warning A502. Only a lambda is never taken for a `FieldName`.
 * A value that fails one of these three is only a warning, since released versions accept it.
-* A signature after `also` is accepted too, and one after `older` only before edition 2028.
+* A signature after `also` is accepted too.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _DOCUMENTED_AS = {
     "Id": "String | Number | Variant",
 }
 _SELECTORS = ("Type", "Machine")
-_SIGNATURE = re.compile(r"(?:(also|older) )?(\w+)\((.*?)\)(?: -> (.+))?")
+_SIGNATURE = re.compile(r"(?:(also) )?(\w+)\((.*?)\)(?: -> (.+))?")
 _PARAMETER = re.compile(r"(\w+): (?:(maybe|as) )?([^=\[…]+?)(?: \[(.+)\])?(?: = (.+))?(…)?")
 _LIST_OF = re.compile(r"List<(.+)>")
 
@@ -102,7 +102,7 @@ class Parameter(NamedTuple):
 
 
 class Signature(NamedTuple):
-    """One way to call a builtin. `label` is "" if it is documented, and else "also" or "older"."""
+    """One way to call a builtin. `label` is "" if it is documented, and else "also"."""
 
     label: str
     name: str

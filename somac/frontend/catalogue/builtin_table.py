@@ -62,7 +62,6 @@ is_type(value: Any, name: as String) -> Bool
 is_a(value: Any, name: as String) -> Bool
     -     --C-- --- min_args=0
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
-older decimal(value: maybe Number | PlainString, places: maybe Int?, rounding: maybe PlainString?)
     -     -IC-- --- late validates
 print(value: Any…) -> Unit
     -     ----- T-- PRINT borrows prints
@@ -94,12 +93,10 @@ also pow(base: Number)
 min(a: Number, b: Number) -> Number
 min(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also min(a: Number)
-older min(a: Number | (), b: Number?)
     -     EIC-- --- native returns=Any orders
 max(a: Number, b: Number) -> Number
 max(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also max(a: Number)
-older max(a: Number | (), b: Number?)
     -     EIC-- --- native returns=Any orders
 clamp(number: Number, least: Number, most: Number) -> Number
     -     EIC-- --- min_args=0 returns=Any
@@ -215,7 +212,6 @@ nth(items: List, index: Int) -> Any
 range(start: Int, end: Int) -> List
     -     --C-- --- native min_args=0 fresh
 reverse(items: List) -> List
-older reverse(items: List [String | Bytes])
     some  EIC-- --- borrows orders passes-files updates
 sort(items: List, order: PlainString = "asc") -> List
     some  -IC-- --- borrows orders prints sorts updates
@@ -412,7 +408,6 @@ include(path: maybe String, key: as Text…, value: as Data…) -> String
 random() -> Float
 random(end: Int) -> Int
 random(start: Int, end: Int) -> Int
-older random(start: Number?, end: Number?)
     -     ----- --- RANDOM native returns=Int|Float orders
 shuffle(items: List) -> List
     -     ----- --- RANDOM late orders rearranges
@@ -538,10 +533,6 @@ split(text: String, separator: String, limit: Int) -> List
     -     E-C-- ---
 """
 
-REDIRECT_WITHOUT_FALLBACK_ROW = """
-redirect(address: String = "/") -> Response
-    -     --C-- ---
-"""
 
 TEST_ROWS = """
 [tests]

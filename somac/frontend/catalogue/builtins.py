@@ -13,7 +13,6 @@ from enum import Enum, Flag
 from functools import cache
 from typing import Any, get_args
 
-from somart.core.base.editions import Behaviours
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.scalars import FORMATS
 
@@ -21,7 +20,6 @@ from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     FURTHER_FORM_ROWS,
     NATIVE_ROWS,
-    REDIRECT_WITHOUT_FALLBACK_ROW,
     ROUND_PLACES_ROW,
     ROWS,
     TEST_ROWS,
@@ -107,7 +105,7 @@ class Builtin(Frozen):
     * `returns` is the type of the result, such as "Date", "Int?" or "Int|Float".
     * `pipe` is False if the name cannot be the right side of a pipe. A plain call of such a name
       takes precedence over handlers.
-    * `signatures` are the ways to call it. Only what no program can call has none.
+    * `signatures` are the ways to call it. Only what no program can write has none.
     * A `lambda_only` name is a builtin only if one of its arguments is a lambda.
     * A `late` builtin was added after programs already existed. For compatibility, handlers,
       variables and literal text in braces take precedence over it.
@@ -121,7 +119,6 @@ class Builtin(Frozen):
     returns: str = "Any"
     family: str = "core"
     native_only: bool = False
-    supported: bool = True
     pipe: bool = True
     signatures: tuple[Signature, ...] = ()
     lambda_only: bool = False
@@ -265,21 +262,15 @@ def _parse_table(table: str) -> Iterable[Builtin]:
             yield parse_row(entry, heading.strip("[]"))
 
 
-def _catalogue() -> Iterable[Builtin]:
-    yield from _parse_table(ROWS)
-
-
-BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
+BUILTINS: dict[str, Builtin] = {b.name: b for b in _parse_table(ROWS)}
 """The builtins of ordinary (not `[native]`) handlers, by name."""
 
-ROUND_PLACES = parse_row(ROUND_PLACES_ROW, "numbers")
-"""`round(x, places)`. Without an edition, `round` ignores its second argument."""
 
-REDIRECT_WITHOUT_FALLBACK = parse_row(REDIRECT_WITHOUT_FALLBACK_ROW, "responses")
-"""`redirect(address, 301)` before edition 2028, which ignores its second argument."""
+ROUND_PLACES = parse_row(ROUND_PLACES_ROW, "numbers")
+"""`round(x, places)`, which has other properties than `round(x)`."""
 
 FURTHER_FORMS = {builtin.name: builtin for builtin in _parse_table(FURTHER_FORM_ROWS)}
-"""`max(items)` and the like. Before edition 2028, these calls fail or ignore an argument."""
+"""`max(items)` and the like, which are other functions than the builtins of their names."""
 _FURTHER_FUNCTIONS = {
     "min": "min_item",
     "max": "max_item",
@@ -329,8 +320,8 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 )
 
 
-def edition_form(name: str, count: int, has: Behaviours) -> Builtin | None:
-    """Return the form of a builtin that an edition gives to a call with `count` arguments."""
+def further_form(name: str, count: int) -> Builtin | None:
+    """Return the form of a builtin that a call with `count` arguments selects, if it has one."""
     if name == "round" and count > 1:
         return ROUND_PLACES
     form = FURTHER_FORMS.get(name)
@@ -408,8 +399,6 @@ def std_name(builtin: Builtin) -> str:
     """Return the name of a builtin's function in `somart.std`."""
     if builtin is ROUND_PLACES:
         return "round_places"
-    if builtin is REDIRECT_WITHOUT_FALLBACK:
-        return "redirect_without_fallback"
     if builtin is FURTHER_FORMS.get(builtin.name):
         return _FURTHER_FUNCTIONS[builtin.name]
     return "with_" if builtin.name == "with" else builtin.name

@@ -7,7 +7,7 @@ from dataclasses import replace
 from .. import nodes as n
 from ..catalogue.annotations import Target, annotation_fix, annotations_of
 from ..diagnostics import Diagnostic, Severity
-from ..program import LIVE_KINDS, Program, sections
+from ..program import Program, sections
 from ..syntax.printer import is_name, quoted
 from .program_scale import LOCAL
 
@@ -34,7 +34,7 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
     has_routes = any(one.routes for cell in program.live for one in sections(cell, n.Handler))
 
     def guarded(cell: n.Cell) -> n.Cell:
-        if not _rules(cell) or cell.kind not in LIVE_KINDS:
+        if not _rules(cell) or cell.kind != "cell":
             return cell
         updated = (
             (
@@ -64,7 +64,7 @@ def _rules(cell: n.Cell) -> tuple[n.Annotation, ...]:
 
 def _is_valid(note: n.Annotation, cell: n.Cell, program: Program) -> bool:
     if note == LOCAL:
-        return cell.kind in LIVE_KINDS
+        return cell.kind == "cell"
     if note == MAIN:
         return cell in program.live
     takes_names = note.word in (RATE_LIMIT, HEADER) or _TAKES_NAMES.get(note.word)

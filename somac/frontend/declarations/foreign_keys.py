@@ -177,9 +177,7 @@ def _check_target_field(
     name, record = key.target_field, program.records.get(parent.type.args[1].name)
     if key.path == KEY:
         problem = "only a typed field, value or key component can refer to a field"
-        raise InvalidReference(
-            problem, "use edition 2028 and name a field, or write an `[enforced]` rule"
-        )
+        raise InvalidReference(problem, "name a field, or write an `[enforced]` rule")
     types = {field.name: field.type.name for field in record.fields} if record else {}
     if name not in types or name in HIDDEN_FIELDS:
         near = nearest(name, types)

@@ -22,7 +22,7 @@ _RECORD = "cell type Caller { user: String, roles: List<String> = [], claims: Ma
 
 
 def identity_kind(program: Program, handler: n.Handler) -> str:
-    """Return which of `IDENTITY_KINDS` a handler is, or "". Older editions have none."""
+    """Return which of `IDENTITY_KINDS` a handler is, or ""."""
     for note in handler.annotations:
         if (word := note.partition("(")[0]) in IDENTITY_KINDS:
             return word
@@ -62,7 +62,7 @@ def with_identity_handlers(program: Program) -> Program:
         for cell in program.cells
     ]
     if all(cell.name != CALLER_TYPE for cell in cells):
-        module = parse(Source("", _RECORD), edition=program.edition).module
+        module = parse(Source("", _RECORD)).module
         start = _start(handlers[0][1])
         assert module is not None
         record = rewrite(module.cells[0], lambda node: replace(node, span=start))

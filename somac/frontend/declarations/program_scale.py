@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from .. import nodes as n
 from ..diagnostics import Diagnostic, Severity
-from ..program import LIVE_KINDS, Program, sections, slots_of
+from ..program import Program, sections, slots_of
 
 LOCAL = n.Annotation("local", ())
 _SIZES = ("memory", "disk")
@@ -30,7 +30,7 @@ def top_level_scales(program: Program) -> tuple[n.Scale, ...]:
 
 def is_local(cell: n.Cell) -> bool:
     """Return whether a cell is `[local]`, or is an interior cell that follows such a cell."""
-    return cell.kind in LIVE_KINDS and LOCAL in cell.annotations
+    return cell.kind == "cell" and LOCAL in cell.annotations
 
 
 def inherits_scale(program: Program, cell: n.Cell) -> bool:
@@ -51,7 +51,7 @@ def with_program_scale(program: Program) -> tuple[Program, list[Diagnostic]]:
 
 def _applied(cell: n.Cell, scales: tuple[n.Scale, ...], outer: n.Annotation | None) -> n.Cell:
     """`outer` is the `local` of an enclosing cell."""
-    if cell.kind not in LIVE_KINDS:
+    if cell.kind != "cell":
         return cell
     has_scale = bool(sections(cell, n.Scale))
     local = next((note for note in cell.annotations if note == LOCAL), None)

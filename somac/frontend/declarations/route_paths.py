@@ -16,7 +16,7 @@ def with_full_paths(cell: n.Cell, scope: ConstantScope) -> n.Cell:
     """Return the cell with the paths at which its routes are served."""
     if not any(isinstance(one, n.Handler) and one.routes for one in cell.sections):
         return cell
-    written, header = dict(cell.agent_options).get(PREFIX, ""), n.Unit(span=cell.name_span)
+    written, header = dict(cell.options).get(PREFIX, ""), n.Unit(span=cell.name_span)
     prefix = _expanded(f"{{{written}}}" if scope.has(written) else written, header, scope)
     if prefix and (prefix[0] != "/" or prefix[-1] == "/"):
         message = f"invalid prefix '{written}' of cell '{cell.name}'"

@@ -21,7 +21,7 @@ from ..ast_walk import bound_names, rewrite, walk
 from ..base.spelling import nearest
 from ..diagnostics import Diagnostic, Severity
 from ..expansion.builtin_types import tuple_key
-from ..program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ..program import Program, handlers_of, sections, slots_of
 from ..source import Span
 from .absent_callers import called_handler
 from .foreign_keys import VALUE, InvalidReference, type_at
@@ -87,7 +87,7 @@ def _errors(program: Program, declarations: list[tuple[n.Cell, n.Tenant]]) -> It
     for _, other in others:
         problem = f"the program already has the tenant '{tenant.slot}'"
         yield tenant_error(other, problem, "keep one, and write policies for the other")
-    if cell.kind not in LIVE_KINDS or not any(cell is outer for outer in program.cells):
+    if cell.kind != "cell" or not any(cell is outer for outer in program.cells):
         problem = f"other cells cannot use the slots of '{cell.name}'"
         yield tenant_error(head, problem, "move it and its slot to an ordinary top-level cell")
     slot = slots_of(cell).get(tenant.slot)

@@ -1,4 +1,4 @@
-"""Decides which type names are built in. In older editions, other names are documentation."""
+"""Decides which type names are built in."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def formatted_types(program: Program) -> frozenset[str]:
 
 
 def has_int_keys(program: Program, declared: n.TypeRef) -> bool:
-    """Return whether a type is a Map with Int keys. Before edition 2028, all keys are Strings."""
+    """Return whether a type is a Map with Int keys."""
     is_keyed = declared.name == "Map" and len(declared.args) == 2
     return is_keyed and declared.args[0].name in ("Int", "BigInt")
 

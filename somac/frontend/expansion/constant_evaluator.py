@@ -24,7 +24,7 @@ from somart.core.values.scalars import FORMATS
 from .. import nodes as n
 from ..ast_walk import children, rewrite, walk
 from ..base import limits
-from ..catalogue.builtins import BUILTINS, Builtin, edition_form, std_name
+from ..catalogue.builtins import BUILTINS, Builtin, further_form, std_name
 from ..constant_types import ConstantTypes, NotConstant
 from ..program import Program
 from ..syntax.shorthands import spread_binding
@@ -222,7 +222,7 @@ class _Evaluator:
             raise NotConstant(f"`{name}` runs only in a handler")
         if len(call.args) < max(builtin.min_args, 2 if name == "range" else 0):
             raise NotConstant(f"`{name}` has too few arguments")
-        return edition_form(name, len(call.args), self._program.has) or builtin
+        return further_form(name, len(call.args)) or builtin
 
     def _variant(self, node: n.Name | n.Call | n.Record) -> Value:
         info = self._program.variants[node.name]
@@ -243,9 +243,8 @@ class _Evaluator:
         if n.SHARED in dict(fields):
             raise NotConstant("a spread into a named record runs only in a handler")
         types = field_types(n.TypeRef(name), self._program)
-        mark = {}
         values = {key: self._member(value, types.get(key, ANY)) for key, value in fields}
-        return self._converted(mark | values, n.TypeRef(name))
+        return self._converted(values, n.TypeRef(name))
 
     # --- Stored forms -----------------------------------------------------------------------------
 
@@ -260,7 +259,7 @@ class _Evaluator:
         return self._completed(value, declared) if type(value) is dict else value
 
     def _inner(self, declared: n.TypeRef) -> n.TypeRef:
-        """Return the type of a part of a value. Older editions do not widen those."""
+        """Return the type to which a part of a value is converted."""
         if declared.name == "Decimal" and not has_decimals(self._program):
             return ANY
         return declared

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ...input_files import package_folders
 from .. import nodes as n
-from ..editions import MANIFEST, manifest_in
+from ..manifest_file import MANIFEST, manifest_in
 from ..syntax.printer import is_name, quoted
 
 MIGRATIONS = "migrations"

@@ -20,7 +20,7 @@ from ..ast_walk import N, bound_names, rewrite, walk
 from ..declarations.backfills import with_backfill_helpers
 from ..declarations.migration_results import with_result_types
 from ..diagnostics import Diagnostic, Severity
-from ..program import LIVE_KINDS, Program, handlers_of, sections, slots_of, stored_name
+from ..program import Program, handlers_of, sections, slots_of, stored_name
 from ..syntax.shorthands import type_value
 from .desugar import Outcome, desugar
 from .slot_names import with_own_slots
@@ -86,7 +86,7 @@ def without_migration_files(program: Program) -> Program:
 def _cell_at(cells: Sequence[n.Cell], path: str) -> n.Cell | None:
     """Return the cell with a stored path."""
     first, _, rest = path.partition(".")
-    cell = next((c for c in cells if c.kind in LIVE_KINDS and stored_name(c) == first), None)
+    cell = next((c for c in cells if c.kind == "cell" and stored_name(c) == first), None)
     if cell is None or not rest:
         return cell
     return _cell_at([c for part in sections(cell, n.Interior) for c in part.cells], rest)
@@ -144,7 +144,7 @@ def _desugared(file: n.Module, program: Program) -> Outcome:
     parts = (replace(migration, helpers=(), holes=tuple(ordered)), *migration.helpers)
     host = n.Cell("cell", _HOST, parts, name_span=migration.span, span=migration.span)
     source = file.span.source
-    alone = Program(source, (source,), (*file.cells, host), (), program.edition, (file,))
+    alone = Program(source, (source,), (*file.cells, host), (file,))
     return desugar(replace(alone, type_constant=program.type_constant), [file])
 
 

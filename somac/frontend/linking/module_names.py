@@ -20,7 +20,7 @@ from ..declarations.route_paths import PLACEHOLDER, PREFIX
 from ..diagnostics import Diagnostic, Severity
 from ..expansion.constants import constant_in_property
 from ..imports import ContestedName, Imports, Reference, module_name
-from ..program import LIVE_KINDS, REQUEST, sections
+from ..program import REQUEST, sections
 from ..syntax.shorthands import type_value
 
 TYPE, CELL, VALUE, VARIANT, TEST = "type", "cell", "value", "variant", "test"
@@ -127,7 +127,7 @@ def _contested(
 
 def _declarations(module: n.Module) -> Iterator[_Declaration]:
     for cell in module.cells:
-        yield _Declaration(CELL if cell.kind in LIVE_KINDS else cell.kind, cell.name, cell)
+        yield _Declaration(CELL if cell.kind == "cell" else cell.kind, cell.name, cell)
         for block in sections(cell, n.Variants):
             yield from (_Declaration(VARIANT, variant.name, variant) for variant in block.variants)
     yield from (_Declaration(TYPE, alias.name, alias) for alias in module.aliases)
@@ -210,14 +210,14 @@ class _Linker:
         header = n.Unit(span=cell.name_span)
         options = tuple(
             (key, self._path(self._name(text, header, VALUE), header) if key == PREFIX else text)
-            for key, text in cell.agent_options
+            for key, text in cell.options
         )
         name, was = self._unique.get(cell.span, cell.name), cell.was
         if name != cell.name and cell.kind == TYPE:  # stored values do not depend on the file
             was = was or n.Was(cell.name, span=cell.name_span)
         notes = tuple(note for note in cell.annotations if note.word != EXPORTED_AS)
         cell = replace(cell, annotations=notes)
-        return replace(cell, name=name, sections=linked, agent_options=options, was=was)
+        return replace(cell, name=name, sections=linked, options=options, was=was)
 
     def _item(self, item: N, local: Sequence[str] = (), in_test: bool = False) -> N:
         nodes = list(walk(item))

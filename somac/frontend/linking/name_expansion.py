@@ -30,7 +30,6 @@ from ..catalogue.slot_operations import LIST_SLOT, canonical_name, slot_kind
 from ..declarations.backfills import slot_types
 from ..declarations.route_paths import with_full_paths
 from ..diagnostics import Diagnostic
-from ..editions import bind_tightly
 from ..expansion.builtin_names import yields_to_handlers
 from ..expansion.constant_defaults import as_argument, with_folded_default
 from ..expansion.constants import Constants, ConstantScope
@@ -43,6 +42,7 @@ from ..expansion.variant_names import VariantNames
 from ..program import Program, bare_name, handlers_of, sections, slots_of
 from ..source import Span
 from ..syntax import shorthands
+from ..syntax.negation import bind_tightly
 from ..syntax.regex_patterns import with_literal_pattern
 
 _Invocation: TypeAlias = n.Call | n.Method | n.Later | n.Emit
@@ -51,7 +51,7 @@ _READS_STATE = builtins_with(Effect.READ_STATE)
 _VALUE_TYPES = frozenset((*PRIMITIVES, "List", "Map"))
 
 LENIENT = "lenient"
-"""The option with which `from_json` returns invalid JSON unchanged, as before edition 2028."""
+"""The option with which `from_json` returns invalid JSON unchanged."""
 
 
 def with_names_expanded(
@@ -126,7 +126,6 @@ class _CellRewriter:
     def _whole_lists(self, section: n.Section, nodes: Sequence[n.Node]) -> set[int]:
         # A guard reads a bare slot as a Map, and a workflow has other names, as in `end shipped`.
         is_code = isinstance(section, n.Handler | n.Test | n.Every | n.After | n.DataRule)
-        # In older editions, "{notes}" is literal text.
         if not is_code or self.native:
             return set()
         return {

@@ -41,9 +41,7 @@ class ParseResult(Frozen):
     diagnostics: tuple[Diagnostic, ...]
 
 
-def parse(
-    source: Source, scanned: ScanResult | None = None, edition: str | None = None
-) -> ParseResult:
+def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
     """Parse a source, reusing the lexer output `scanned` if it is given.
 
     Invalid input never raises. The first diagnostic is the one that a parser without error recovery
@@ -54,7 +52,7 @@ def parse(
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
     with raised_recursion_limit():
-        parser = _Parser(source, scanned, legacy=False)
+        parser = _Parser(source, scanned)
         parser.run()
         if parser.problems:
             errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
@@ -64,7 +62,6 @@ def parse(
     module = n.Module(
         tuple(uses),
         tuple(i for i in items if isinstance(i, n.Cell)),
-        (),
         tuple(i for i in items if isinstance(i, n.Const)),
         tuple(i for i in items if isinstance(i, n.Test)),
         tuple(i for i in items if isinstance(i, n.Setting)),
@@ -107,14 +104,14 @@ def raised_recursion_limit() -> Iterator[None]:
 
 
 class _Parser:
-    def __init__(self, source: Source, scanned: ScanResult | None, legacy: bool) -> None:
+    def __init__(self, source: Source, scanned: ScanResult | None) -> None:
         self.source = source
         self.uses: list[n.Use] = []
         self.items: list[n.Node] = []
-        self.scan: ScanResult = scanned or scan(source.text, nested_strings=True)
+        self.scan: ScanResult = scanned or scan(source.text)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
-        self.builder = AstBuilder(source, self.clean, legacy=False)
+        self.builder = AstBuilder(source, self.clean)
         self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
 
@@ -256,7 +253,7 @@ class _Parser:
 
         try:
             tree = packrat.match(rule, text, start)
-            AstBuilder(self.source, text, legacy=False).build(tree)
+            AstBuilder(self.source, text).build(tree)
         except RuleMismatch as mismatch:
             if mismatch.position >= len(text.rstrip()):
                 return None

@@ -46,13 +46,9 @@ class AstBuilder:
 
     `text` is the text that was parsed. If its positions differ from those of the source, as in a
     string interpolation, `offsets` maps them; its last entry is the position after the text.
-    `legacy` selects the strings and the `return` of editions before 2028.
     """
 
-    def __init__(
-        self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True
-    ) -> None:
-        self.legacy = False
+    def __init__(self, source: Source, text: str, offsets: Sequence[int] | None = None) -> None:
         self.source = source
         self.text = text
         self.offsets = offsets
@@ -164,7 +160,7 @@ class AstBuilder:
             word(name),
             (),
             tuple(map(word, params)),
-            self.all([option for option in options if option.name == "agent_option"]),
+            self.all([option for option in options if option.name == "cell_option"]),
             self.span(name),
             self._was(tree),
             self.all([option for option in options if option.name == "annotation"]),
@@ -195,7 +191,7 @@ class AstBuilder:
         names = tuple(self.plain_string(t) if t.name == "string" else word(t) for t in args)
         return n.Annotation(word(name), names, span=self.span(tree))
 
-    def visit_agent_option(self, tree: ParseTree) -> tuple[str, str]:
+    def visit_cell_option(self, tree: ParseTree) -> tuple[str, str]:
         key, value = tree.kids
         text = word(value)
         return word(key), self.plain_string(value) if text.startswith('"') else text
@@ -340,19 +336,13 @@ class AstBuilder:
         return n.Face(self.all(tree.kids), span=self.span(tree))
 
     def visit_signature(self, tree: ParseTree) -> n.Signature:
-        kind, *rest = tree.kids
-        return self._signature(word(kind), rest, tree)
-
-    def _signature(self, kind: str, parts: list[ParseTree], tree: ParseTree) -> n.Signature:
-        name, *rest = parts
-        found = {t.name: t for t in rest}
+        kind, name, *rest = tree.kids
+        parts = {part.name: part for part in rest}
         return n.Signature(
-            kind,
+            word(kind),
             word(name),
-            self.build(found["params"]) if "params" in found else (),
-            self.build(found["type"]) if "type" in found else None,
-            self.all(found["capabilities"].kids) if "capabilities" in found else (),
-            self.plain_string(found["string"]) if "string" in found else None,
+            self.build(parts["params"]) if "params" in parts else (),
+            self.build(parts["type"]) if "type" in parts else None,
             span=self.span(tree),
         )
 
@@ -676,8 +666,6 @@ class AstBuilder:
             self.build(ensures),
             span=self.span(tree),
         )
-
-    # --- protocols ---
 
     # --- statements and constraints ---
 
@@ -1116,18 +1104,13 @@ class AstBuilder:
         if not rest or rest[-1].name != "else":
             hint = "add `else { () }` if it has no value otherwise"
             raise self.reject("E010", "an `if` inside an expression needs an `else`", tree, hint)
-        otherwise: n.Block | n.If = self._branch(rest.pop().kids[0])
+        otherwise: n.Block | n.If = self.build(rest.pop().kids[0])
         for branch in reversed(rest):
             test, block = branch.kids
             span = self.span_between(self._after_else(branch), tree.end)
-            otherwise = n.If(self.build(test), self._branch(block), otherwise, True, span=span)
-        then_block = self._branch(then)
+            otherwise = n.If(self.build(test), self.build(block), otherwise, True, span=span)
+        then_block = self.build(then)
         return n.If(self.build(condition), then_block, otherwise, True, span=self.span(tree))
-
-    def _branch(self, tree: ParseTree) -> n.Block:
-        """Build a branch of an `if` expression. A final `legacy` return is just its value."""
-        block: n.Block = self.build(tree)
-        return block
 
     def _check_chain(self, tree: ParseTree, rest: list[ParseTree]) -> None:
         if len(rest) > limits.ELSE_IFS:
@@ -1279,7 +1262,7 @@ class AstBuilder:
             return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
         if self.offsets is not None:
             offsets = [self.offsets[i] for i in offsets]
-        parts = interpolate(self.source, value, offsets, False)
+        parts = interpolate(self.source, value, offsets)
         if "{{" in value:
             value = "".join(part if isinstance(part, str) else _braced(part) for part in parts)
         return n.Str(value, parts, triple, span=self.span(tree))
@@ -1290,7 +1273,7 @@ class AstBuilder:
 
     def _string_value(self, tree: ParseTree) -> tuple[str, Sequence[int]]:
         try:
-            return string_value(word(tree), tree.start, False)
+            return string_value(word(tree), tree.start)
         except InvalidEscape as invalid:
             escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
             hint = r"the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`"
@@ -1315,9 +1298,7 @@ _UNMASK = {ord(mask): brace for brace, mask in _MASKS.items()}
 _UNCLOSED = "expected '}', found the end of the string"
 
 
-def interpolate(
-    source: Source, value: str, offsets: Sequence[int], legacy: bool = True
-) -> tuple[str | n.Hole, ...]:
+def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str | n.Hole, ...]:
     """Split a string into literal text and interpolations."""
     visible = value
     if "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
@@ -1326,8 +1307,7 @@ def interpolate(
             _MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False)
         )
     parts: list[str | n.Hole] = []
-    pieces = braces.pieces(visible)
-    for piece in pieces:
+    for piece in braces.pieces(visible):
         if isinstance(piece, str):
             parts.append(piece if visible is value else piece.translate(_UNMASK))
             continue
@@ -1336,7 +1316,7 @@ def interpolate(
             span = Span(source, places[0], places[-1])
             parts.append(n.Hole(text, None, _UNCLOSED, expects_end=True, span=span))
         else:
-            parts.append(_parse_interpolation(source, text, places, False))
+            parts.append(_parse_interpolation(source, text, places))
     return _merged(parts)
 
 
@@ -1353,13 +1333,13 @@ def _braced(hole: n.Hole) -> str:
     return "{" + hole.text + ("" if hole.error == _UNCLOSED else "}")
 
 
-def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], legacy: bool) -> n.Hole:
+def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
     """Parse an interpolation. `offsets` covers its text and both braces."""
     span = Span(source, offsets[0], offsets[-1])
     inner = offsets[1:]
     if path := _path(source, text, inner):
         return n.Hole(text, path, span=span)
-    scanned = scan(text, nested_strings=True)
+    scanned = scan(text)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
     from . import packrat  # importing parsimonious would slow commands that parse nothing
@@ -1368,9 +1348,7 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], lega
         tree = packrat.match(
             "hole", scanned.clean, scanned.tokens[0].start if scanned.tokens else 0
         )
-        if tree.kids[1:]:
-            raise RuleMismatch("END", tree.kids[1].start)
-        builder = AstBuilder(source, scanned.clean, inner, False)
+        builder = AstBuilder(source, scanned.clean, inner)
         expr = builder.build(tree.kids[0])
     except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)

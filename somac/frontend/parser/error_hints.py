@@ -15,12 +15,10 @@ _SECTIONS = [
     "on",
     "rule",
     "rules",
-    "runtime",
     "state",
     "every",
     "after",
     "scale",
-    "cost",
     "variants",
     "assert",
     "property",
@@ -108,7 +106,7 @@ def meant_keyword(rule: str, scan: ScanResult, index: int) -> str | None:
     """Return the keyword of a section or an item that the token at `index` resembles."""
     if rule in ("CELL_END", "section"):
         return _closest(scan.word(index), _SECTIONS)
-    return _closest(scan.word(index), ["cell", "protocol"]) if rule == "item" else None
+    return _closest(scan.word(index), ["cell"]) if rule == "item" else None
 
 
 def _is_in_braces_of_rule(scan: ScanResult, index: int) -> bool:
@@ -139,8 +137,3 @@ def _closest(word: str, candidates: list[str]) -> str | None:
         return None
     near = get_close_matches(word, candidates, 1, 0.7)
     return near[0] if near else None
-
-
-# --- Keywords in interpolations -------------------------------------------------------------------
-# These words used to be reserved, so such an interpolation was literal text. For compatibility it
-# still is, unless the program also uses the word as an identifier outside of strings.

@@ -100,7 +100,7 @@ class Brackets:
     def _starts_item(self, i: int, text: str) -> bool:
         if text == "test":
             return self.scan.word(i + 1).startswith('"')
-        return text in ("cell", "protocol") and (i == 0 or self.words[i - 1] not in (".", "::"))
+        return text == "cell" and (i == 0 or self.words[i - 1] not in (".", "::"))
 
     def _at_line_start(self, i: int) -> bool:
         start = self.scan.tokens[i].start

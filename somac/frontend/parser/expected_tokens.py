@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
-SECTION = "face, memory, interior, on, rules, runtime, state, every, scale, or cost"
-FACE_ITEM = "given, promise, signal, await, or tool"
-RULE = "contradicts, implies, requires, mutex_group, check, matches, native, assert, or property"
+SECTION = "face, memory, interior, on, rules, state, every, or scale"
+FACE_ITEM = "promise, signal, or await"
+RULE = "assert or property"
 SCALE_KEY = "replicas, shard, consistency, tolerance, cpu, memory, or disk"
 
 # What could appear instead of each closing brace. At the end of the file, the brace itself is
@@ -19,10 +19,8 @@ _CLOSERS = {
     "MACHINE_END": ("E010", "name"),
     "TRANSITION_END": ("E010", "'guard', 'effect', or '}'"),
     "SCALE_END": ("E010", SCALE_KEY),
-    "COST_END": ("E010", "tokens, latency, or usd"),
     "VARIANTS_END": ("E010", "PascalCase variant name"),
     "RULES_END": ("E013", RULE),
-    "PROTOCOL_END": ("E010", "identifier"),
     "MATCH_END": ("E010", "literal"),
 }
 

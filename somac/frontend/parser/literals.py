@@ -57,10 +57,10 @@ def _unescaped(escape: re.Match[str], first: int) -> str:
         raise InvalidEscape(first + escape.start(), first + escape.end()) from None
 
 
-def string_value(raw: str, start: int, legacy: bool = False) -> tuple[str, Sequence[int]]:
+def string_value(raw: str, start: int) -> tuple[str, Sequence[int]]:
     """Return a string literal's value, and the source offset of each character and of its end.
 
-    An unknown escape raises InvalidEscape, or with `legacy` stays as it is written.
+    An unknown escape raises InvalidEscape.
     """
     if raw.startswith('"""'):
         return _dedented(raw[3:-3], start + 3)

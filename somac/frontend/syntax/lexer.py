@@ -28,12 +28,10 @@ RESERVED = frozenset(
 
 SECTION_WORDS = frozenset(
     [
-        *("use", "cell", "interior", "given", "promise", "tool", "agent", "await", "on", "where"),
-        *("every", "after", "connect", "assert", "contradicts", "implies", "requires"),
-        *("mutex_group", "variants", "catch"),
+        *("use", "cell", "interior", "promise", "await", "on", "where", "every", "after"),
+        *("assert", "variants", "catch"),
     ]
 )
-"""Keywords only where the rest of their construct follows on the same line, else identifiers."""
 
 HARD_KEYWORDS = RESERVED | SECTION_WORDS
 CONTEXTUAL_KEYWORDS = frozenset(
@@ -43,24 +41,14 @@ CONTEXTUAL_KEYWORDS = frozenset(
         "effect",
         "guard",
         "initial",
-        "start",
         "test",
-        "backend",
-        "builtin",
         "signal",
         "emit",
-        "check",
         "memory",
         "face",
         "property",
         "rules",
-        "runtime",
-        "matches",
-        "native",
-        "checker",
         "scale",
-        "cost",
-        "protocol",
     ]
 )
 
@@ -147,9 +135,8 @@ class ScanResult:
 
 
 class _Scanner:
-    def __init__(self, text: str, nested_strings: bool) -> None:
+    def __init__(self, text: str) -> None:
         self.text = text
-        self.nested_strings = True
         self.tokens: list[Token] = []
         self.problems: list[SyntaxProblem] = []
         self.gaps: list[tuple[int, int, str]] = []  # ranges, and the text that fills them
@@ -288,12 +275,9 @@ def _hint(text: str, position: int) -> str | None:
     return None
 
 
-def scan(text: str, nested_strings: bool = True) -> ScanResult:
-    """Tokenize `text` and collect its lexical errors.
-
-    Without `nested_strings`, a quote in an interpolation ends the string, as before edition 2028.
-    """
-    return _Scanner(text, True).run()
+def scan(text: str) -> ScanResult:
+    """Tokenize `text` and collect its lexical errors."""
+    return _Scanner(text).run()
 
 
 def describe_token(scanned: ScanResult, index: int) -> str:

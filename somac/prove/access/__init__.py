@@ -1,6 +1,5 @@
-"""Decides the access table: who can read and write each slot (design/access-proofs.md).
+"""Compares two versions of a slot's policies for all callers and rows (design/access-proofs.md).
 
-Read `table` first. `traced_memory`, `scans`, `tracer` and `traces` find the accesses of a
-route. `standing` says who the caller is, `row_lemmas` and `queries` what is known about the data,
-and `conditions` and `requirements` what an access requires.
+Read `widening` first. `rows` describes an access, `standing` evaluates the policies for it, and
+`queries` asks the solver.
 """

@@ -8,8 +8,8 @@ from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import fields_of
 from ...frontend.program import Program
 from ...manifest import Manifest
+from ...resolve.access.entry_names import slot_names
 from ...resolve.code.effects import effects_of
-from ...verify.access_table import slot_names
 from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE, State
@@ -150,7 +150,7 @@ class _DeclaredTypes(RowTypes):
         slot = self._context.slot_of(table)
         if table is self._context.table_of(slot):
             return validated_types(self._program, self._rows.get(table.name), path)
-        # Older editions can append to a Map, and set a key in a List.
+        # A program can append to a Map, and set a key in a List.
         write = "append" if table.kind == "log" else "set"
         is_used = any(use.name == write for use in effects_of(self._program).on_slot(slot))
         return v.ANY if is_used else ()

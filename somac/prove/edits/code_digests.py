@@ -112,14 +112,12 @@ class _Digester:
         backfills = backfills_of(program).slots.values()
         jobs = {entry_name(job.callee): job.callee.handler for job in context.jobs if job.callee}
         return digest_of(
-            program.edition,
             manifest.source and manifest.source.text,
             self._structure([cell for cell in program.cells if cell.kind != "test"]),
             self._structure([setting.field for setting in program.settings.values()]),
             self._with_callees(shared),
             [table.digest for table in context.tables if table.cell.kind != "test"],
             self._structure({name: job and job.params for name, job in jobs.items()}),
-            sorted(context.fully_listed),
             [(slot.name, slot.is_written) for used in backfills for slot in used],
             # A rule is vacuous if no handler stores the literal that it tests.
             sorted({*self._literals(rules)} & {*self._literals(entries)}),

@@ -88,7 +88,7 @@ class Property:
 
 def properties_of(context: Context, manifest: Manifest) -> list[Property]:
     """Return the well-formed properties. Call this before the steps are translated."""
-    cells = [cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")]
+    cells = [cell for cell in context.program.all_cells if cell.kind == "cell"]
     found = [
         _of_rule(context, body, rule)
         for cell in cells
@@ -169,8 +169,7 @@ def _is_checked(context: Context, body: Body, rule: n.DataRule) -> bool:
         return False
     reads = rule_reads(context.program, body.cell, rule).reads
     return all(read.rows == "key" for read in reads) or all(
-        isinstance(read.member, n.Slot) and read.member.name in context.fully_listed
-        for read in reads
+        isinstance(read.member, n.Slot) for read in reads
     )
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ...codegen.analysis.reserved_keys import slots_without_reserved_keys
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program
 from ...manifest import Manifest
@@ -21,7 +20,6 @@ class Context:
 
     def __init__(self, program: Program, manifest: Manifest) -> None:
         self.program = program
-        self.fully_listed = slots_without_reserved_keys(program, manifest)
         self.resolution = resolve(program)
         self.graph = call_graph(program)
         self.jobs = [

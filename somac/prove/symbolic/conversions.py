@@ -78,10 +78,7 @@ def _applied(
             return choice(value.is_(STRING), run.unknown((STRING,)), run.unknown())
         case Action.WIDEN:
             return _widened(conversion.wanted.kind, value, run.unknown())
-        case Action.UNMARK:
-            unmarked = v.of_map({"_type": NULL}, run.unknown((MAP,)).size, value)
-            return choice(value.is_(MAP), replace(unmarked, names=None), value)
-        case Action.CHECK | Action.ADAPT if (declared := conversion.wanted.ref) is not None:
+        case Action.CHECK if (declared := conversion.wanted.ref) is not None:
             may_differ = not _is_static(types.of(node))
             run.may_fail(t.boolean(may_differ or types.declarations.is_constrained(declared)))
             return as_declared(run, program, declared, value, node)
@@ -162,11 +159,8 @@ class _Codec:
     """Converts lazily, as types may be recursive. `other` is an arbitrary value at each path."""
 
     def __init__(self, program: Program, is_static: bool) -> None:
-        self._program, self._is_enforced = program, True
-        self._numbers: tuple[str, ...] = ()
-        if has_decimals(program):
-            self._numbers += (DECIMAL,)
-        self._numbers += (FLOAT,)
+        self._program = program
+        self._numbers = (DECIMAL, FLOAT) if has_decimals(program) else (FLOAT,)
         # Only a dynamic String can be a UUID or a time in another spelling.
         self._respelled = frozenset() if is_static else formatted_types(program)
 
@@ -227,7 +221,7 @@ class _Codec:
                 return v.of_int(amount)
         try:
             return constant(default_of(field, self._program), self._program)
-        except NotConstant:  # without an edition, `verify` continues after that error
+        except NotConstant:  # `verify` continues after that error
             return None
 
     def _record(self, record: n.RecordFields, value: Value, other: Value) -> Value:

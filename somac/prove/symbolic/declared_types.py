@@ -84,7 +84,6 @@ def _with_nullable(program: Program, declared: n.TypeRef | None, value: Value) -
         return replace(value, item=lambda at: _with_nullable(program, item_type, value.item(at)))
     if (record := program.records.get(declared.name)) is None:
         return value
-    # Older editions do not validate defaults.
     inner = {f.name: f.type for f in record.fields}
     field = cache(lambda name: _with_nullable(program, inner.get(name), value.field(name)))
     nullable = (f.name for f in record.fields if UNIT in validated_types(program, f.type, ()))
@@ -176,8 +175,3 @@ def scalar_types(program: Program, declared: n.TypeRef) -> Types | None:
         return None
     also = {FLOAT: (INT,), DECIMAL: (INT,), STRING: (OTHER,), v.VARIANT: (STRING,)}.get(kind, ())
     return v.union((kind, *also), (UNIT,) if declared.optional else ())
-
-
-def as_read(run: Execution, program: Program, declared: n.TypeRef | None, value: Value) -> Value:
-    """Return a stored value as it is read back: defaults and former names may fill its fields."""
-    return value

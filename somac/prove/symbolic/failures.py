@@ -283,17 +283,16 @@ class FallibleInterpreter(Interpreter):
         conversion, run, program = self._types.conversion(node), self.run, self.context.program
         if conversion and conversion.action == Action.ENTITY_ID and conversion.layout != v.INT:
             run.may_fail(t.boolean(not value.declared))
-        is_check = conversion and conversion.action in (Action.CHECK, Action.ADAPT)
+        is_check = conversion and conversion.action is Action.CHECK
         if not (conversion and is_check and conversion.wanted.ref) or conversion.first:
             return super()._converted(node, value)
         failed, count = run.now.failed, len(run.failures)
         result = super()._converted(node, value)
         run.now.failed, run.failures[count:] = failed, []
-        is_typed = is_static(program, node) and conversion.action == Action.ADAPT
         if self._is_bookkeeping(node, declared := conversion.wanted.ref):
             has_parts = declared.name == v.LIST and not (is_static(program, node) or run.bound)
             return argument(program, run.new_name(), declared) if has_parts else result
-        run.may_fail(t.not_(fits(self.context, conversion.wanted.ref, value, is_typed)))
+        run.may_fail(t.not_(fits(self.context, conversion.wanted.ref, value, False)))
         return result
 
     def _call(self, node: n.Call) -> Value:

@@ -250,7 +250,7 @@ class Interpreter:
         if raises:
             self.run.fail(is_error)
         else:
-            self._early_returns += bool(self._has_caught)
+            self._early_returns += self._has_caught
             self.branch(is_error, lambda: self.leave(value), lambda: NULL)
         if not value.may_be(MAP):
             return value
@@ -428,7 +428,7 @@ class Interpreter:
         return self.ops.opaque(TRUE, "this method", node, (BOOL,) if node.name == "has" else v.ANY)
 
     def _field(self, target: Value, node: n.Field) -> Value:
-        """Read a field. In edition 2028, an entry such as `size` wins over the Map's property."""
+        """Read a field. An entry such as `size` wins over the Map's property."""
         found, access = self.ops.field(target, node.name, node), self._types.field_access(node)
         if access in ("failure", "response"):
             return self.run.unknown((INT,)) if node.name == "status" else self.run.unknown()

@@ -32,9 +32,9 @@ from ..memory_model.values import BOOL, NOTHING, NULL, STRING, UNIT, Value, choi
 from ..smt import terms as t
 from ..smt.terms import FALSE, TRUE, Term
 from .conversions import as_declared, is_static
-from .declared_types import argument, as_read, checked, within_bounds
+from .declared_types import argument, checked, within_bounds
 from .evaluator import Evaluator
-from .execution import Execution, Gap, Unmodelled, stored_row
+from .execution import Execution, Unmodelled, stored_row
 from .input_checks import is_uuid
 from .keys import is_valid, stored_key, visible_key
 from .operators import is_json, parsed
@@ -110,12 +110,8 @@ class Memory:
         return NULL
 
     def values(self, slot: n.Slot) -> Value:
-        """Return the visible rows of a slot, which are arbitrary if some may be hidden."""
-        rows = self._rows(self._tables.of("slot", slot))
-        if rows.size is t.ZERO or slot.name in self._context.fully_listed:
-            return rows
-        gap = Gap(f"a scan of `{slot.name}`, whose keys may begin with `__`", slot.span)
-        return self._run.unknown((v.LIST,), gap)
+        """Return the rows of a slot."""
+        return self._rows(self._tables.of("slot", slot))
 
     def free_key(self, table: Table) -> Term:
         key = self._run.fresh("String")
@@ -167,7 +163,7 @@ class Memory:
         row = self._run.row(table, key)
         declared = parse_type(type_text(slot.type))
         is_any = (row_type(slot) or n.TypeRef("Any")).name == "Any"
-        is_exact = declared.holds_strings or bool(is_any)
+        is_exact = declared.holds_strings or is_any
         if row.may_be(STRING) and not (is_exact or row.declared):  # No UUID or time is JSON.
             row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
         return choice(self._finds(table, key), row, NULL)
@@ -178,7 +174,7 @@ class Memory:
     def _read_back(self, declared: n.TypeRef | None, value: Value, node: n.Node) -> Value:
         """Return the value of `node` as it is read after being stored with a declared type."""
         run, program = self._run, self._context.program
-        return as_read(run, program, declared, as_declared(run, program, declared, value, node))
+        return as_declared(run, program, declared, value, node)
 
     def _rows(self, table: Table) -> Value:
         """Return the rows of a table as a List, whose positions are their keys."""
@@ -240,8 +236,7 @@ class Memory:
             same = (t.and_(t.not_(a.is_(UNIT)), self._code.ops.same(a, b, slot)) for a, b in pairs)
             return t.and_(run.has(table, at), row.is_(v.MAP), value.is_(v.MAP), *same)
 
-        is_indexed = slot.name in self._context.fully_listed and not table.is_weak
-        if table.kind != "slot" or not is_indexed or set(types.at(table, ())) - {v.MAP}:
+        if table.kind != "slot" or table.is_weak or set(types.at(table, ())) - {v.MAP}:
             return
         for names in unique_fields(self._context.program, slot):
             paths = ([f".{step}" for step in path] for path, _ in map(field_path, names))
@@ -309,7 +304,7 @@ class Memory:
         is_shared = sum(other.path == key.path and bool(other.on_delete) for other in keys) > 1
         if key.target_field or is_shared or (key.fields is not None and not is_plain):
             return None
-        if key.slot.name not in self._context.fully_listed or not types.at(table, ()):
+        if not types.at(table, ()):
             return None
 
         def refers(at: Term) -> Term:
@@ -337,7 +332,7 @@ class Memory:
             holds = self._read_only(invariant, [length, v.of_string(slot.name), key])
             failed = run.end_attempt(before)
             is_false = t.and_(holds.is_(BOOL), t.not_(holds.truth))
-            run.fail(t.ite(failed, t.boolean(True), is_false))
+            run.fail(t.ite(failed, t.TRUE, is_false))
 
     def _read_only(self, root: n.Node, args: list[Value]) -> Value:
         """Evaluate an invariant or a guard."""

@@ -243,7 +243,7 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
     # In a cluster, a node runs the hook when it joins, while the others keep their memory.
     if hook and hook.handler and not (context.tables.is_clustered or is_published(hook.handler)):
         internal |= {id(hook.root)}
-    for cell in (cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")):
+    for cell in (cell for cell in context.program.all_cells if cell.kind == "cell"):
         for body in statement_bodies(cell):
             handler = body.handler
             if body.kind in ("every", "after"):

@@ -24,7 +24,7 @@ KINDS = (USER, *NAMED, PUBLIC)
 EVENTS = "events"
 """The annotation of `on ws` that names the events that its clients receive."""
 
-_OTHER_ANNOTATIONS = frozenset({"native", "record", "outside", "embed", "pure", "process"})
+_OTHER_ANNOTATIONS = frozenset({"native", "outside", "embed", "pure", "process"})
 _LOGIN_WORD = re.compile(
     r"auth(?!or$)|log(ged)?_?in|sign(ed)?_?in|jwt|token|session|api_?key|secure"
 )
@@ -66,8 +66,7 @@ def enforced_access(program: Program, handler: n.Handler) -> AccessPolicy | None
 def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
     """Return the unknown annotations, such as `admin`, that were evidently meant as a guard.
 
-    Older editions allow unknown annotations, but ignoring one of these would publish the handler.
-    In a program that predates authentication, they can only be notes.
+    Their error says how to guard the handler, because removing one would publish it.
     """
     words = [note for note in handler.annotations if note.isidentifier() and note not in KINDS]
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.program import LIVE_KINDS, Program
+from ...frontend.program import Program
 from .scale_settings import consistency_of
 
 
@@ -14,7 +14,7 @@ def is_converted_on_read(program: Program, cell: n.Cell, step: n.Conversion) -> 
     `cancel` finds a job by its arguments, so each version would miss those of the other. A cell
     that is replicated in another way cannot read how far the migration has come.
     """
-    for caller in (caller for caller in program.all_cells if caller.kind in LIVE_KINDS):
+    for caller in (caller for caller in program.all_cells if caller.kind == "cell"):
         is_apart = consistency_of(caller) != consistency_of(cell)
         for node in walk(caller):
             is_use = isinstance(node, n.Later) and node.name.rpartition(".")[2] == step.source

@@ -48,7 +48,7 @@ def max_body_of(handler: n.Handler) -> int | None:
 
 def tag_of(cell: n.Cell, handler: n.Handler) -> str:
     """Return the OpenAPI tag that a route or its cell declares, or ""."""
-    return next(iter(names_of(handler, TAG)), dict(cell.agent_options).get(TAG, ""))
+    return next(iter(names_of(handler, TAG)), dict(cell.options).get(TAG, ""))
 
 
 def is_route_annotation(note: str, handler: n.Handler) -> bool:
@@ -74,7 +74,7 @@ def routed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
 
 def unrouted_handlers(program: Program) -> Iterator[n.Handler]:
     """Yield the server hooks, and the helpers: those without a route in a program with routes,
-    and since edition 2028 those that an imported cell does not publish.
+    and those that an imported cell does not publish.
     """
     has_routes = bool(routed_handlers(program))
     for cell, handler in _top_level(program):

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import re
+
 from ...frontend import nodes as n
 from ...frontend.declarations.program_scale import is_local, top_level_scales
-from ...frontend.program import LIVE_KINDS, Program, per_program, sections
+from ...frontend.program import Program, per_program, sections
 from .slot_annotations import slot_annotations, written_annotations
+
+_SIZE = re.compile(r"(\d+)(Ki|Mi|Gi|Ti|K|M|G|T|B)?")
+_UNITS = {
+    **{unit: 1024**i for i, unit in enumerate(("Ki", "Mi", "Gi", "Ti"), 1)},
+    **{unit: 1000**i for i, unit in enumerate("KMGT", 1)},
+    **{"B": 1, "": 1},
+}
 
 SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
@@ -74,11 +83,11 @@ def is_replicated(program: Program, cell: n.Cell, slot: n.Slot) -> bool:
 def is_shared(program: Program, cell: n.Cell) -> bool:
     """Return whether all nodes on PostgreSQL share a cell's machines, jobs, timers and ids.
 
-    Since edition 2028 that needs no `scale`, unless the cell opts out.
+    That needs no `scale`, unless the cell opts out.
     """
     decided = _shared_cells(program)
     if id(cell) not in decided:
-        is_default = cell.kind in LIVE_KINDS and not opts_out(cell)
+        is_default = cell.kind == "cell" and not opts_out(cell)
         decided[id(cell)] = cell, scale_of(cell) is not None or is_default
     return decided[id(cell)][1]
 
@@ -103,3 +112,9 @@ def opts_out(cell: n.Cell) -> bool:
 def is_shared_slot(program: Program, cell: n.Cell, slot: n.Slot) -> bool:
     """Return whether PostgreSQL stores a slot."""
     return is_shared(program, cell) and not slot_annotations(program, slot).is_per_process
+
+
+def size_in_bytes(value: int | str) -> int | None:
+    """Parse a size such as `8Gi` or `64M`. Return None if it is invalid."""
+    size = _SIZE.fullmatch(str(value).strip())
+    return int(size[1]) * _UNITS[size[2] or ""] if size else None

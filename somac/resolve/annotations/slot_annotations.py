@@ -13,7 +13,6 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, per_program, slots_of
-from .custom_backends import DeclaredBackends
 from .slot_properties import PUBLIC, REFERENCE, UNIQUE, implied_properties, property_table
 
 _NEVER_REJECT = frozenset(
@@ -44,9 +43,6 @@ class SlotAnnotations(Frozen):
     evicts: bool
     has_capacity: bool
     capacity: int | None
-    max_key_bytes: int | None
-    max_value_bytes: int | None
-    max_element_bytes: int | None
 
     @property
     def is_per_process(self) -> bool:
@@ -102,17 +98,11 @@ def has_persistent_slot(program: Program) -> bool:
 
 @per_program
 def _resolver(program: Program) -> Callable[[tuple[n.Property, ...]], SlotAnnotations]:
-    table, backends = property_table(program), DeclaredBackends(program)
+    table = property_table(program)
 
     @cache
     def resolved(properties: tuple[n.Property, ...]) -> SlotAnnotations:
-        written = [prop.name for prop in properties]
-        implied = implied_properties(written, table)
-        names = (*written, *implied)
-        is_undecided = not any(x == "persistent" or table.excludes("persistent", x) for x in names)
-        if is_undecided and backends.is_persistent(names):
-            implied += ("persistent",)
-        return _record(properties, implied)
+        return _record(properties, implied_properties([prop.name for prop in properties], table))
 
     return resolved
 
@@ -136,9 +126,6 @@ def _record(properties: tuple[n.Property, ...], implied: tuple[str, ...]) -> Slo
         evicts="evict" in names,
         has_capacity="capacity" in names,
         capacity=int_argument(properties, "capacity"),
-        max_key_bytes=int_argument(properties, "max_key_bytes"),
-        max_value_bytes=int_argument(properties, "max_value_bytes"),
-        max_element_bytes=int_argument(properties, "max_element_bytes"),
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program
 from .scale_settings import consistency_of
 from .slot_properties import UNIQUE
 
@@ -24,15 +24,8 @@ def field_path(field: str) -> tuple[list[str], bool]:
 
 
 def unique_fields(program: Program, slot: n.Slot) -> FieldSets:
-    """Return the fields of each `unique` of a slot, unless the program defines that property."""
-    if _defines_unique(program):
-        return ()
+    """Return the fields of each `unique` of a slot."""
     return tuple(dict.fromkeys(filter(None, map(fields_of, slot.properties))))
-
-
-@per_program
-def _defines_unique(program: Program) -> bool:
-    return any(False for cell in program.all_cells)
 
 
 def can_enforce_unique(cell: n.Cell, replicated: bool) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
-from ...frontend.program import LIVE_KINDS, handlers_of, sections
+from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import calendar_text
 
 RULE_NAMES = ("_id",)
@@ -49,7 +49,7 @@ class Body(Frozen):
     @property
     def is_entry(self) -> bool:
         """Whether the runtime can start this body: it is a handler or timer of a live cell."""
-        return self.cell.kind in LIVE_KINDS and self.kind in ("handler", "every", "after")
+        return self.cell.kind == "cell" and self.kind in ("handler", "every", "after")
 
     @property
     def is_test(self) -> bool:

@@ -24,7 +24,7 @@ from ...frontend.catalogue.builtins import (
     RUN_OPERATIONS,
     SETTING,
     Builtin,
-    edition_form,
+    further_form,
 )
 from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import Program, VariantInfo, per_program, sections, slots_of
@@ -49,7 +49,7 @@ class VariantCall(Frozen):
 
 
 class BuiltinCall(Frozen):
-    """A call of a builtin, possibly an unsupported one (see `Builtin.supported`)."""
+    """A call of a builtin."""
 
     builtin: Builtin
 
@@ -258,7 +258,7 @@ class Resolution:
         The name is left to handlers if there are too few arguments, or if the builtin needs a
         lambda and gets none. Unsupported, late and rare builtins leave their names to handlers.
         """
-        if form := edition_form(name, len(args), self.program.has):
+        if form := further_form(name, len(args)):
             return form
         if name == SETTING.name:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None

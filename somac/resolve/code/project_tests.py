@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ...frontend.editions import MANIFEST
+from ...frontend.manifest_file import MANIFEST
 
 FOLDER = "tests"
 

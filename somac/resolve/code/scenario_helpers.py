@@ -224,7 +224,6 @@ class _Helpers:
                             yield node, f"call `{name}`, which uses `each`"
 
     def _is_several_transactions(self, body: Body) -> bool:
-        # Older editions let a transaction call such a handler, and fail only when that runs.
         return has_each(self._resolution.written(body.root))
 
     def _transaction_feature(self, body: Body) -> str | None:

@@ -14,7 +14,6 @@ from ...frontend.ast_walk import bound_names, walk
 from ...frontend.expansion.constant_defaults import digested_default
 from ...frontend.linking.slot_names import has_namesake
 from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
-from ...frontend.syntax.ast_dump import written_class
 from ...frontend.syntax.printer import expr_text
 from ..code.bodies import Body, handler_body
 from ..code.call_syntax import literal_string
@@ -116,7 +115,8 @@ class NormalForm:
                 is_declared = node.name in self._program.records or node.name in self._program.sums
                 return "" if is_declared else node.name, self._of(node.args)
             case n.Node():
-                return written_class(node), self._members(node)
+                is_operand = isinstance(node, n.If) and node.is_operand
+                return "IfExpr" if is_operand else type(node).__name__, self._members(node)
         return node
 
     def _members(self, node: n.Node) -> list[object]:

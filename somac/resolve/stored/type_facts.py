@@ -86,21 +86,11 @@ def type_facts(program: Program) -> dict[str, Any]:
         },
         "patches": [name for name, record in program.records.items() if record.partial],
         "formats": sorted(formatted_types(program)),
-        "strict_types": True,
-        "unchecked_sums": _unchecked_sums(program),
         "wire": {
             name: {option: value for option, value in vars(options).items() if value}
             for name, options in wire_options(program).items()
         },
     }
-
-
-def _unchecked_sums(program: Program) -> list[str]:
-    """Return the sum types that a program without an edition treats as Strings.
-
-    They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
-    """
-    return []
 
 
 def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:

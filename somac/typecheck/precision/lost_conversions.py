@@ -19,7 +19,7 @@ from ..declarations import Declarations
 from ..model import Type
 from ..rules.operators import ORDERINGS
 
-TO_TYPE = (Action.WIDEN, Action.CHECK, Action.ADAPT)
+TO_TYPE = (Action.WIDEN, Action.CHECK)
 """The actions that give a value the type that is wanted."""
 
 

@@ -114,7 +114,7 @@ def _remedy(
         (old.span, new.span) for old, new in zip(args, orders[0], strict=True) if old is not new
     ]
     is_certain = len(orders) == 1 and all(_is_listed(old) for old, _ in moves)
-    if not is_certain:  # an upgrade must keep the meaning
+    if not is_certain:
         return _Remedy(fix)
     return _Remedy(fix, tuple(Edit(old.start, old.end, new.text) for old, new in moves))
 
@@ -140,9 +140,6 @@ def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.
     """Return the signature that takes this many arguments, and fits most of the leading ones."""
     if len(builtin.signatures) == 1:
         return builtin.signatures[0]
-    current = [signature for signature in builtin.signatures if signature.label != "older"]
-    # Of equally close signatures the first wins, and an older one accepts more.
-    candidates = current
 
     def closeness(signature: Signature) -> tuple[bool, int, int]:
         fitting = 0
@@ -157,7 +154,7 @@ def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.
                 untested += 1
         return signature.takes(len(args)), fitting, -untested
 
-    return max(candidates, key=closeness)
+    return max(builtin.signatures, key=closeness)
 
 
 def _needs_value(parameter: Parameter) -> bool:
@@ -202,7 +199,7 @@ def _kinds_at_run_time(context: BodyContext, given: Type, accepted: frozenset[st
     if any(member.kind == "Variable" for member in given.options):
         return set(accepted)
     kinds = {UNIT} if given.absence else set()
-    # An exact quotient of Ints is an Int, and before edition 2028 any Float may be one.
+    # An exact quotient of Ints is an Int.
     if given.kind == "Float" and given.inexact:
         kinds.add("Int")
     return kinds & accepted
@@ -228,7 +225,7 @@ def _is_type(argument: n.Expr) -> bool:
 
 
 def _is_time_call(node: n.Expr) -> bool:
-    """Return whether a String is a time, in an edition that has no type for that."""
+    """Return whether a call gives a time, even if the program has its own type of that name."""
     if not isinstance(node, n.Call) or node.name not in BUILTINS:
         return False
     forms = BUILTINS[node.name].signatures[:1]
@@ -312,7 +309,6 @@ def _warn(
 def _warn_of_failure(
     context: BodyContext, argument: n.Expr, given: Type, message: str, remedy: _Remedy
 ) -> None:
-    # Without an edition, nothing holds a value to its declared type, so the call may well work.
     context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)
 
 

@@ -147,8 +147,6 @@ def builtin_call(
     )
     if found.is_response:
         context.signatures.responding.add(id(context.body.root))
-    if call.name in ("with", "merge"):
-        _drop_stale_mark(call, found)
     if call.name in _SPREAD_COUNTS and found.kind == "Map":
         return found._replace(has_data_keys=found.element.dynamic and _has_data_keys(call))
     return found
@@ -181,10 +179,7 @@ def _applied(call: Call, argument: Type) -> tuple[Type, Type]:
 
 
 def _reduce(call: Call) -> Type:
-    """Type `reduce`, again while the result widens the accumulator.
-
-    Before edition 2028, a start value that is not a scalar, such as `[]`, is dynamic.
-    """
+    """Type `reduce`, again while the result widens the accumulator."""
     context = call.context
     total = context.type(call.args[1])
     is_nested = any(call.name == "reduce" for call in calls(walk(call.args[-1])))
@@ -192,7 +187,7 @@ def _reduce(call: Call) -> Type:
     for _ in range(passes):
         result, _passed = _applied(call, t.shape({"acc": total, "val": call.item}))
         before, total = total, t.join(total, result)
-        if total == before or not context.signatures.infers:
+        if total == before:
             return total
     _applied(call, t.shape({"acc": t.unsettled(total), "val": call.item}))
     return t.unsettled(total)
@@ -294,22 +289,12 @@ def _updated(call: Call, base: Type, added: Mapping[str, Type]) -> Type:
         is_same = is_same and not (is_narrower or changes)
         if value.omissible:
             fields[name] = t.join(old, value)._replace(omissible=old.omissible)
-        elif (
-            value.kind == "Int"
-            and is_widened(declarations, old)
-            and base.name
-            and call.context.signatures.infers
-        ):
+        elif value.kind == "Int" and is_widened(old) and base.name:
             fields[name] = old._replace(inexact=True, absence=value.absence, omissible=False)
         else:
             fields[name] = value
         fields[name] = fields[name]._replace(owner=old.owner or value.owner)
     return base if is_same else t.shape(fields, base.origin, base.name)
-
-
-def _drop_stale_mark(call: Call, found: Type) -> None:
-    """Remove the `_type` of a record that is spread into one with other fields."""
-    return
 
 
 def _without(call: Call) -> Type:
@@ -333,7 +318,7 @@ def _merge(call: Call) -> Type:
     if base.kind == update.kind == "Map":
         return t.join(base, update)
     added = context.declarations.fields(update)
-    if added is None or (base.members and not context.signatures.infers):
+    if added is None:
         return t.MAP
     return t.join_all(_updated(call, one, {**added, **merged}) for one in base.options)
 
@@ -498,7 +483,7 @@ def _agg(call: Call) -> Type:
             call.named_column(column, measure)
         if function:
             fields[f"{column}_{function}"] = _measured(function, typed.get(column, t.ANY))
-    is_known = all(names) and all(keys) and call.context.signatures.infers
+    is_known = all(names) and all(keys)
     return t.list_of(t.shape(fields, call.node.site)) if is_known else t.LIST
 
 

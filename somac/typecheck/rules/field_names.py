@@ -40,19 +40,17 @@ def note_field_name(
     rows = _common_rows(context, [context.type(items).element for items in lists])
     if rows is None:
         return
-    is_enforced = all(_has_only_declared_fields(context, items) for items in lists)
     context.facts.computed_names[id(name)] = ComputedName(
-        builtin, rows.record, rows.wire_names, is_measure, is_enforced
+        builtin, rows.record, rows.wire_names, is_measure
     )
-    if is_enforced:
-        action = Action.MEASURE if is_measure else Action.FIELD_NAME
-        context.convert_last(name, action, (builtin, rows.record, rows.wire_names))
-        if (given := context.type(name)).kind in _NEVER_A_NAME:
-            message = f"`{builtin}` needs the name of a field, but got {given}, so the call fails"
-            fix = f"pass one of these Strings: {', '.join(rows.wire_names)}"
-            context.trap(UNUSABLE_ARGUMENT, name, given, message, fix)
-            conversions = context.facts.last_conversions
-            conversions[id(name)] = conversions[id(name)]._replace(always_fails=True)
+    action = Action.MEASURE if is_measure else Action.FIELD_NAME
+    context.convert_last(name, action, (builtin, rows.record, rows.wire_names))
+    if (given := context.type(name)).kind in _NEVER_A_NAME:
+        message = f"`{builtin}` needs the name of a field, but got {given}, so the call fails"
+        fix = f"pass one of these Strings: {', '.join(rows.wire_names)}"
+        context.trap(UNUSABLE_ARGUMENT, name, given, message, fix)
+        conversions = context.facts.last_conversions
+        conversions[id(name)] = conversions[id(name)]._replace(always_fails=True)
 
 
 def note_looked_up_name(context: BodyContext, name: n.Expr, record: Type) -> None:
@@ -81,7 +79,6 @@ def _declared_rows(context: BodyContext, item: Type) -> _Rows | None:
     declarations, wire_names = context.declarations, dict[str, str]()
     for option in item.present.options:
         fields = declarations.fields(option)
-        # Since edition 2028, a literal or a row of `agg` has no other fields than its type.
         if not fields:
             return None
         shape = option._replace(fields=fields)
@@ -89,8 +86,3 @@ def _declared_rows(context: BodyContext, item: Type) -> _Rows | None:
             wire_names.setdefault(field, declarations.layouts.field(shape, field)[0])
     records = dict.fromkeys(option.name or "the row" for option in item.present.options)
     return _Rows(" | ".join(records), wire_names)
-
-
-def _has_only_declared_fields(context: BodyContext, items: n.Expr) -> bool:
-    """Return whether no row can have other fields. Before edition 2028, only slots ensure that."""
-    return True

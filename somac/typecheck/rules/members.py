@@ -117,7 +117,7 @@ def may_have_any_field(owner: Type) -> bool:
 
 def record_test(context: BodyContext, node: n.Node, found: Type) -> None:
     """Report code that reads the name of a record's type."""
-    message = f"`{quoted(node)}` reads `_type`, which records do not have since edition 2028"
+    message = f"`{quoted(node)}` reads `_type`, which records do not have"
     context.trap(RECORD_TEST, node, found, message, "tell values apart with variants and `match`")
 
 
@@ -189,7 +189,7 @@ def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
         fix, replacement = _field_fix(node, owner)
         edits: tuple[Edit, ...] = ()
         is_plain = node.span.text == f"{quoted(node.target)}.{node.name}"
-        if replacement and is_plain:  # an upgrade must keep the meaning
+        if replacement and is_plain:
             edits = (Edit(node.span.start, node.span.end, replacement),)
         message = f"'{quoted(node.target)}' has no field '{node.name}': its type is {owner}"
         context.report(FIELD, node, message, fix, edits=edits)
@@ -281,7 +281,7 @@ def _check_position(context: BodyContext, target: n.Expr, key: n.Expr, owner: Ty
 def looked_up(item: Type) -> Type:
     """Return the type of a search that may find nothing.
 
-    Before edition 2028, a missing Bool reads as false in a condition, so it needs no test.
+    A missing Bool is not reported here, because a condition reports it.
     """
     checked = t.is_specific(item) and item.kind != "Bool"
     found = t.ANY if item.dynamic else item
@@ -311,8 +311,7 @@ def _slot_operation(
     if operation is None or len(args) < operation.arguments:
         return t.ANY
     stored = context.declarations.type(slot.type).element
-    item = stored
-    context.facts.types[id(node.target)] = t.map_of(item)
+    context.facts.types[id(node.target)] = t.map_of(stored)
     keyed = operation.name in ("get", "has", "delete", "set")
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
@@ -323,19 +322,18 @@ def _slot_operation(
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT
     if operation.name == "get":
-        return _entry(context, node.target, args[0], item) if fits else t.ANY
+        return _entry(context, node.target, args[0], stored) if fits else t.ANY
     if operation.name == "delete":
         context.narrowing.delete(node.target, args[0])
         for one in (slot, *(key.slot for key in cascades_from(context.resolution.program, slot))):
             context.note_deletion(one.name)
     if operation.name == "keys":
         key = context.declarations.slot_key(slot)
-        key = key
         if is_about_changes(context.body):  # the row of a changed key may be new or deleted
             return t.list_of(key)
         return t.list_of(key._replace(key_of=context.narrowing.container(node.target)))
     if operation.name in ("values", "list"):
-        return t.list_of(item)._replace(declared=True)
+        return t.list_of(stored)._replace(declared=True)
     return _SLOT_RESULTS.get(operation.name, t.ANY)
 
 

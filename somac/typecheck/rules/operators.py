@@ -48,24 +48,22 @@ def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) 
         context.narrowing.assume(before, proceeds_if)
         context.infer(item)
     for item in items:
-        context.condition(item, by_truthiness=True)
+        context.condition(item)
     context.flow.merge([{}, context.flow.undo(mark)])
     return t.BOOL
 
 
 def unary(context: BodyContext, node: n.Unary) -> Type:
     """Return the type of `!x` or `-x`."""
-    given = context.infer(node.operand)
+    context.infer(node.operand)
     if node.op == "!":
-        context.condition(node.operand, by_truthiness=given.kind == "Int" and not given.absence)
+        context.condition(node.operand)
         return t.BOOL
     found = context.present(node.operand, f"`{node.op}`")
-    allowed = ("Bool", "Int") if node.op == "!" else t.NUMBERS
-    if found.declared and any(member.kind not in allowed for member in found.options):
-        wanted = "a Bool" if node.op == "!" else "a number"
-        fix = "compare the value instead" if node.op == "!" else conversion(found, t.INT)
-        found = context.reject(node.operand, f"`{node.op}` takes {wanted}, got {found}", fix)
-    return t.BOOL if node.op == "!" else found._replace(key_of=None)
+    if found.declared and any(member.kind not in t.NUMBERS for member in found.options):
+        message = f"`{node.op}` takes a number, got {found}"
+        found = context.reject(node.operand, message, conversion(found, t.INT))
+    return found._replace(key_of=None)
 
 
 def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
@@ -107,7 +105,7 @@ def _mixes_numbers(a: Type, b: Type) -> bool:
 
 
 def _differ_strictly(a: Type, b: Type) -> bool:
-    """Return whether two types of one family cannot be compared since edition 2028."""
+    """Return whether two types of one family cannot be compared."""
     if a.format != b.format:  # a String in another form than the canonical one would be unequal
         return "DateTime" in (a.format, b.format) or bool(a.format and b.format)
     return _mixes_numbers(a, b) or a.kind == "Lambda"
@@ -137,7 +135,7 @@ def _family(kind: Type) -> str:
 def _order(context: BodyContext, node: n.Binary) -> Type:
     left, right = (context.present(side, f"`{node.op}`") for side in (node.left, node.right))
     for side, found in ((node.left, left), (node.right, right)):
-        if found.declared and not _is_ordered(found, True):
+        if found.declared and not _is_ordered(found):
             message = f"`{node.op}` takes numbers or Strings, got {found}"
             context.reject(side, message, "compare a number or a String, such as a field")
             return t.BOOL
@@ -148,10 +146,10 @@ def _order(context: BodyContext, node: n.Binary) -> Type:
     return t.BOOL
 
 
-def _is_ordered(found: Type, deeply: bool) -> bool:
-    if deeply and found.kind == "List":
-        return all(one.dynamic or _is_ordered(one, True) for one in found.parts or (found.element,))
-    if deeply and found.kind == "Variant":
+def _is_ordered(found: Type) -> bool:
+    if found.kind == "List":
+        return all(one.dynamic or _is_ordered(one) for one in found.parts or (found.element,))
+    if found.kind == "Variant":
         return True
     return all(member.kind in _ORDERED for member in found.options)
 

@@ -32,10 +32,7 @@ class SortKey(NamedTuple):
 
 
 def typed_fields(declarations: Declarations, row: Type) -> dict[str, Type]:
-    """Return the fields of a row that are ordered and grouped by their type.
-
-    Before edition 2028, that type must come from a record: other Strings may be meant as numbers.
-    """
+    """Return the fields of a row that are ordered and grouped by their type."""
     options = [declarations.fields(one) or {} for one in row.present.options]
     fields = {name: t.join_all(one.get(name, t.ANY) for one in options) for name in options[0]}
     return {

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from somart.core.base.editions import Behaviours, behaviours_of
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
@@ -52,15 +51,11 @@ def plan_of(cell: n.Cell) -> ScalePlan:
     )
 
 
-def distribution_block(
-    cell: n.Cell, delivers: Delivers, edition: str | None = None
-) -> ReportBlock | None:
+def distribution_block(cell: n.Cell, delivers: Delivers) -> ReportBlock | None:
     """Return a cell's block, or None without `scale`. `delivers` tests for a runtime feature."""
     if scale_of(cell) is None:
         return None
-    checks = tuple(
-        _DistributionChecker(cell, plan_of(cell), delivers).checks(behaviours_of(edition))
-    )
+    checks = tuple(_DistributionChecker(cell, plan_of(cell), delivers).checks())
     return ReportBlock(f"{cell.name}/scale", STATES, STATES[0], (), checks)
 
 
@@ -77,7 +72,7 @@ class _DistributionChecker:
             return passed(message)
         return warned(message + NOT_ENFORCED)
 
-    def checks(self, has: Behaviours) -> Iterator[CheckResult]:
+    def checks(self) -> Iterator[CheckResult]:
         plan = self.plan
         if plan.replicas > 0:
             yield passed(f"replicas: {plan.replicas} instances declared")
@@ -86,7 +81,6 @@ class _DistributionChecker:
         yield self.tolerance()
         yield from self.shards()
         if sections(self.cell, n.Every):
-            # Without an edition, released programs rely on the wording, and a note corrects it.
             is_raft = plan.consistency == "strong"
             leader = "Raft leader" if is_raft else "lowest node ID"
             leader += ", or the lease holder on PostgreSQL"

@@ -1,15 +1,10 @@
-"""Checks that handlers refine their state machine, and that LLM output cannot subvert it."""
+"""Checks that handlers refine their state machine."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.program import sections
-from ...resolve.code.bodies import handler_bodies
-from ...resolve.code.call_syntax import calls, literal_string, options
-from ...resolve.code.name_resolution import resolve
 from ..logic.kripke import members
 from ..machines.machine_owner import MachineOwner
 from ..machines.report_format import format_states
@@ -144,73 +139,3 @@ def callers(
     names = [(fsm.names[source], fsm.names[target]) for source, target in edges]
     for step in StepResolver(driver, fsm).of(dict.fromkeys(names)):
         yield step.description
-
-
-def isolation_checks(driver: MachineOwner) -> Iterator[CheckResult]:
-    """Check whether LLM output can choose a transition."""
-    moving = driver.sites
-    counted = [(name, sites) for name, sites in moving if sites[0].body.handler is not None]
-    tools = _declared_tools(driver.cell)
-    # The report of older editions is released with this line, which concerns only tools.
-    if not moving or not tools:
-        return
-    reasons = [
-        f"handler `{name}` uses a dynamic (computed) transition target"
-        for name, sites in moving
-        if any(site.target is None for site in sites)
-    ]
-    moving_tools = [tool for tool in tools if any(name == tool for name, _ in counted)]
-    reasons += [
-        f"tool `{tool}` has a handler that calls transition() — LLM can trigger state changes via"
-        " tool calling during think()"
-        for tool in moving_tools
-    ]
-    if reasons:
-        text = (
-            f"NOT think-isolated: {'; '.join(reasons)} — safety under adversarial LLM is not proven"
-            " for this cell"
-        )
-        yield warned(text) if moving_tools else advisory(text)
-    else:
-        literal = sum(len(sites) for _, sites in counted)
-        yield passed(
-            "think-isolated: CTL safety properties hold regardless of LLM output"
-            f" ({len(counted)} handlers, {literal} literal transitions, 0 dynamic)"
-        )
-
-
-def _declared_tools(cell: n.Cell) -> list[str]:
-    return [
-        d.name
-        for face in sections(cell, n.Face)
-        for d in face.declarations
-        if isinstance(d, n.Signature) and d.kind == "tool"
-    ]
-
-
-def effect_checks(driver: MachineOwner) -> Iterator[CheckResult]:
-    """Report which tools each handler's LLM calls can dispatch."""
-    declared, resolution = _declared_tools(driver.cell), resolve(driver.program)
-    for body in handler_bodies(driver.cell):
-        thinking = [
-            node.args
-            for node in calls(resolution.nodes(body))
-            if node.name in ("think", "think_json") and not resolution.callee(body, node)
-        ]
-        if thinking:
-            tools = sorted({tool for args in thinking for tool in _tools(args, declared)})
-            can = f"can dispatch {format_states(tools)}" if tools else "no tools available"
-            yield passed(f"effects: handler `{body.name}` calls think() {len(thinking)}× — {can}")
-
-
-def _tools(args: tuple[n.Node, ...], declared: list[str]) -> list[str]:
-    """Return a call's literal `tools_allowed`, or else all tools of the face."""
-    allowed = options(args).get("tools_allowed")
-    items: tuple[n.Node, ...] | None = None
-    if isinstance(allowed, n.ListLit):
-        items = allowed.items
-    elif isinstance(allowed, n.Call) and allowed.name == "list":
-        items = allowed.args
-    if items is None:
-        return declared
-    return [text for item in items if (text := literal_string(item)) is not None]

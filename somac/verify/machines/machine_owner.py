@@ -7,7 +7,7 @@ from functools import cached_property
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import LIVE_KINDS, Program, sections
+from ...frontend.program import Program, sections
 from ...resolve.code.bodies import Body, all_bodies, statement_bodies
 from ...resolve.code.effects import effects_of
 from ...resolve.code.name_resolution import resolve
@@ -50,7 +50,7 @@ class MachineOwner:
             for body in self._transitioning_bodies(self.cell)
         ]
         for cell in self.program.all_cells:
-            if cell is not self.cell and cell.kind in LIVE_KINDS and self._is_driven_by(cell):
+            if cell is not self.cell and cell.kind == "cell" and self._is_driven_by(cell):
                 bodies = self._transitioning_bodies(cell)
                 found += [
                     (f"{cell.name}.{body.name}", self._transition_calls(body)) for body in bodies
@@ -66,7 +66,7 @@ class MachineOwner:
         effects = effects_of(self.program)
         calls = effects.in_bodies(effects.graph.bodies, Effect.FORGET)
         cells = (call.body.cell for call in calls if not getattr(call.node, "machine", ""))
-        return any(cell.kind in LIVE_KINDS and self._is_driven_by(cell) for cell in cells)
+        return any(cell.kind == "cell" and self._is_driven_by(cell) for cell in cells)
 
     def _transitioning_bodies(self, cell: n.Cell) -> list[Body]:
         """Return the bodies that may call `transition` directly, including such guards.

@@ -67,14 +67,3 @@ def _entry_points(program: Program) -> Iterator[n.Node]:
         for section in cell.sections:
             if isinstance(section, n.Every | n.After):
                 yield section.body
-    for cell in program.all_cells:  # Under `soma run`, a parent's `runtime` signals its interior.
-        emitted = {
-            entry.name for runtime in () for entry in runtime.entries if isinstance(entry, n.Emit)
-        }
-        for child in _children(cell):
-            found = handlers_of(child)
-            yield from (found[name].body for name in emitted & found.keys())
-
-
-def _children(cell: n.Cell) -> Iterable[n.Cell]:
-    return [child for interior in sections(cell, n.Interior) for child in interior.cells]

@@ -145,10 +145,8 @@ def note_lines(report: VerifyReport) -> list[str]:
         if found.declared
     ]
     notes = [*report.notes, *report.advice, *report.unguarded, *declared, *report.scope_notes]
-    owners = (machine.effective.owner for machine in report.temporal if machine.effective)
-    has_full_reports = any(True for owner in owners)
     is_about_graph = any(verdict.prop and verdict.is_about_graph for verdict in report.verdicts)
-    if has_full_reports and is_about_graph:  # in older editions, stderr is fixed too
+    if is_about_graph:
         notes.append(ABOUT_GRAPH)
     return [f"note: {note}" for note in notes]
 

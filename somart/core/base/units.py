@@ -6,14 +6,6 @@ SIZE_UNITS = (("Gi", 1024**3), ("Mi", 1024**2), ("Ki", 1024))
 TIME_UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 
-def format_size(size: int) -> str:
-    """Format a number of bytes, as in `8.00 GiB` or `12 B`."""
-    for unit, scale in SIZE_UNITS:
-        if size >= scale:
-            return f"{size / scale:.2f} {unit}B"
-    return f"{size} B"
-
-
 def format_duration(milliseconds: int) -> str:
     """Format a duration in the largest unit in which it is at least 1: `30d`, `2556.75d`."""
     for unit, scale in TIME_UNITS:

@@ -153,7 +153,6 @@ class App:
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
-        self.signal_log: list[tuple[str, int, int]] | None = None
         self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
         self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
         self.has_timers = any(cell.soma_timers for cell in spec.all_cells)

@@ -1,4 +1,4 @@
-"""`soma run` for programs with `interior` or `runtime` sections: state dump and signal log."""
+"""Calls the handlers of top-level and interior cells by their paths."""
 
 from __future__ import annotations
 
@@ -7,21 +7,9 @@ from contextlib import nullcontext
 
 from ..context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..errors import no_handler
-from ..txn.cell import Cell, Handler
-from ..txn.program import ProgramSpec
+from ..txn.cell import Handler
 from ..values import Value
 from .app import App
-
-
-def first_child_handler(spec: ProgramSpec) -> tuple[str, str] | None:
-    """Return the cell path and name of the child handler that gets the arguments of `run`."""
-    chosen = next(cell for cell in spec.live if _has_interior(cell))
-    handlers = (
-        (f"{chosen.soma_name}.{child.soma_name}", name)
-        for child in chosen.soma_children
-        for name in child.soma_handlers
-    )
-    return next(handlers, None)
 
 
 def call_at(
@@ -44,10 +32,6 @@ def call_at(
         raise no_handler(handler, path)
     with nullcontext() if caller is SYSTEM else call_scope(path, handler, PYTHON, caller):
         return _call(app, found, args)
-
-
-def _has_interior(cell: type[Cell]) -> bool:
-    return bool(cell.soma_children) or cell.soma_runtime is not None
 
 
 def _call(app: App, found: Handler, args: Sequence[Value]) -> Value:

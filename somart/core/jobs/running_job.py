@@ -216,7 +216,7 @@ class RunningJob:
                 outcome = await self._app.run(owner, info.is_async, method, args)
             except SomaError as error:
                 outcome = self._failure(job, error)
-            why = error_of(outcome, True, attempt.is_error)
+            why = error_of(outcome, attempt.is_error)
             if why is None:
                 return job.with_result(outcome)
             if self._error is None:
@@ -357,7 +357,7 @@ class RunningJob:
 
     async def _accept(self, job: Job, result: Value) -> Value:
         """Record the result of a removed job. Raises SomaError if it is a failure."""
-        check_result(job, result, True, self._transaction.is_error)
+        check_result(job, result, self._transaction.is_error)
         if job.unique and job.stage == CALL:
             await fetched(record_end, self._app, self.ref, job, result)
         return result

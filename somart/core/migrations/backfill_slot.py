@@ -41,7 +41,6 @@ def _snapshot(owner: CellMigrations, spec: BackfillSlotSpec) -> Slot:
         table=owner.slots[spec.slot].table.name,
         tuple_key=[part.name for part in key.args],
         int_keys=key.name in ("Int", "BigInt"),
-        any_key=True,
         **layout,
     )
     slot = decl.bind(owner.cell)

@@ -59,7 +59,7 @@ class RulePart(NamedTuple):
 
 
 class RuleSpec(NamedTuple):
-    """The conjunction of `parts`. An error satisfies it only if it is `lenient`.
+    """The conjunction of `parts`. An error violates it.
 
     An invariant has the tables of its memory block as `slots`. A rule with a `shard_field` says
     that this field equals the first component of the key, in each row of its sharded slot.
@@ -71,7 +71,6 @@ class RuleSpec(NamedTuple):
     parts: tuple[RulePart, ...]
     enforced: bool = True
     cascades: bool = False
-    lenient: bool = False
     slots: tuple[str, ...] = ()
     sets_null: bool = False
     shard_field: str = ""

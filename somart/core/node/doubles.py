@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Callable, Sequence
 from difflib import get_close_matches
 from functools import wraps
@@ -45,11 +44,9 @@ class Doubles:
 
     def __init__(self, app: App) -> None:
         self._app = app
-        self._is_isolated = True
         self._handlers: dict[str, HandlerInfo] = {}
         self._stubs: list[tuple[str, list[Any]]] = []
         self._calls: list[tuple[str, Value]] = []
-        self._warned: set[str] = set()
         self.failure = ""
         for cell in app.cells.values():
             for info in cell.soma_handlers.values():
@@ -68,7 +65,6 @@ class Doubles:
         except (ValueError, TypeError, SomaError) as error:
             raise AssertionError(f'invalid result for stub("{target}", …): {error}') from None
         self._stubs.insert(0, (target, checked))
-        self._is_isolated = True  # so that a mistyped URL sends nothing in an older edition either
 
     def passthrough(self, target: str) -> None:
         """Let calls of `target` take place. "*" allows all that have no stub."""
@@ -134,17 +130,13 @@ class Doubles:
         return await builtin(*args)
 
     def before_send(self, name: str, example: str = "RESULT") -> None:
-        """Raise SomaError, or warn if tests are not isolated, unless the test allows this call."""
+        """Raise SomaError unless the test allows this call."""
         if self._results(name):
             return
         name = name.partition("?")[0]  # the query may hold a credential
         fix = f'in the test, write stub("{name}", {example}) or passthrough("{name}")'
-        if self._is_isolated:
-            self.failure = self.failure or f"no stub for {name}\n{fix}"
-            raise SomaError(f"no stub for {name}")
-        if name not in self._warned:
-            self._warned.add(name)
-            sys.stderr.write(f"warning: a test really calls {name}; {fix}\n")
+        self.failure = self.failure or f"no stub for {name}\n{fix}"
+        raise SomaError(f"no stub for {name}")
 
     def _results(self, name: str) -> list[Any]:
         return next((results for target, results in self._stubs if is_call_of(target, name)), [])

@@ -55,8 +55,6 @@ def banner(
     if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
         text = f"other machines can reach {options.host} and call these without authentication"
         log.record(WARNING, f"{text}: {', '.join(public)}")
-    for text in app.spec.exposure.warnings:
-        log.record(WARNING, text)
     stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
     has_machines = any(cell.soma_machines for cell in app.spec.all_cells)
     volatile = (

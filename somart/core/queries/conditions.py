@@ -27,7 +27,7 @@ from ..model.query import (
     placed,
 )
 from ..ops import truthy
-from ..txn.replay_recording import is_recording_active
+from ..txn.value_sources import has_sequential_source
 from ..values.markup import plain
 from ..values.value_types import Value, Variant
 
@@ -37,7 +37,7 @@ UNUSABLE: Value = {}
 
 def unrecorded(operand: Callable[[], Value]) -> Value:
     """Return an operand that reads the clock. A recording has one reading per row instead."""
-    return UNUSABLE if is_recording_active() else operand
+    return UNUSABLE if has_sequential_source() else operand
 
 
 async def resolved(condition: Condition[Value], operands: list[Value]) -> Condition[int]:

@@ -294,7 +294,7 @@ def schema_of(spec: ProgramSpec) -> Schema:
         spec.types,
         handlers,
         paths,
-        spec.edition,
+        "2028",
         scales,
         last,
         steps,

@@ -122,13 +122,7 @@ async def _run_once(deploy: Deploy, app: App, hook: StartHook | None) -> None:
     import trio
 
     check = deploy.check
-    try:
-        with trio.move_on_after(
-            limits.SCHEMA_RECHECK_SECONDS
-            if check.ran_last and not check.is_shared
-            else float("inf")
-        ):
-            return await deploy.prepare(hook)
-        check.repeat_warnings()
-    except SomaError as error:
-        raise
+    is_known = check.ran_last and not check.is_shared
+    with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS if is_known else float("inf")):
+        return await deploy.prepare(hook)
+    check.repeat_warnings()

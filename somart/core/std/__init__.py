@@ -240,7 +240,7 @@ from .web.authentication import check_password, hash_password, sign_in, sign_out
 from .web.connections import link, subscribe, ws_connect, ws_send
 from .web.forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
 from .web.rate_limits import reset_rate_limit
-from .web.responses import html, redirect, redirect_without_fallback, response, sse
+from .web.responses import html, redirect, response, sse
 from .web.tokens import issue_token
 from .workflow_runs import hand_over
 

@@ -25,7 +25,6 @@ from ..model.program_spec import (
     HandlerInfo,
     HttpRoute,
     InvariantInfo,
-    RuntimeEntry,
     ScaleSpec,
     TestAssert,
     TestBlock,
@@ -89,7 +88,6 @@ def handler(
     *params: str,
     returns: str = "",
     answers: tuple[str, ...] = (),
-    record: bool = False,
     memory_only: bool = False,
     steps: bool = False,
     requests: tuple[str, ...] = (),
@@ -131,7 +129,6 @@ def handler(
         name,
         tuple(names),
         "",
-        record=record,
         memory_only=memory_only,
         types=tuple(types) if any(types) else (),
         defaults=defaults,
@@ -253,7 +250,6 @@ class CellHost(StorageHost, TransactionHost, Protocol):
     counters: dict[str, TableHandle]
     id_floors: dict[str, IdFloor]
     calls_running: Container[tuple[TableHandle, Key]]
-    signal_log: list[tuple[str, int, int]] | None
     new_key: Callable[[], str]
     changed_calls: set[str]
     run_readers: dict[str, Callable[[Value], Value]]
@@ -296,7 +292,6 @@ class Cell:
     """Whether the cell is declared to stay on its node."""
     soma_unshared: ClassVar[tuple[str, ...]] = ()
     """What each node of a cluster has for itself in this cell, although that is not declared."""
-    soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
     soma_counters: ClassVar[tuple[str, ...]] = ()
     """The paths of removed cells whose ids its handlers continue."""
@@ -309,7 +304,6 @@ class Cell:
     soma_migrations: ClassVar[tuple[MigrationSpec, ...] | None] = None
     """The cell's migrations, or None if it cannot have any and so has no fence."""
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()
-    soma_runtime: ClassVar[tuple[RuntimeEntry, ...] | None] = None
     soma_handlers: ClassVar[dict[str, HandlerInfo]] = {}
     soma_timers: ClassVar[tuple[TimerInfo, ...]] = ()
     soma_invariants: ClassVar[dict[str, InvariantInfo]] = {}
@@ -452,11 +446,6 @@ class Cell:
             others = (cell for cell in self.soma_peers() if cell is not self)
             receivers = [receiver for cell in others if (receiver := cell.soma_find(name))]
             self._soma_receivers[name] = receivers
-        if self.app.signal_log is not None and not CURRENT.get().is_rehearsal:
-            awaiters = sum(
-                name in cell.soma_awaits for cell in self.soma_peers() if cell is not self
-            )
-            self.app.signal_log.append((name, len(receivers), awaiters))
         return receivers
 
     def soma_peers(self) -> tuple[Cell, ...]:

@@ -29,8 +29,6 @@ class SlotSpec:
         unique: Sequence[Columns] = (),
         tuple_key: Sequence[str] = (),
         table: str = "",
-        fully_listed: bool = False,
-        any_key: bool = False,
         int_keys: bool = False,
         access_paths: Callable[[], PackagedPaths] = dict,
         plans: dict[str, str] | None = None,  # of packages before 0.7, which are planned again
@@ -48,10 +46,6 @@ class SlotSpec:
         self.tuple_key = tuple(tuple_key)
         self.table = table
         """The stored name, which the cell's class supplies unless the slot has a former name."""
-        self.fully_listed = fully_listed
-        """Whether reserved keys are rejected, so that scans and indexes see every row."""
-        self.any_key = any_key
-        """Whether keys that begin with `__` are ordinary keys."""
         self.int_keys = int_keys
         self.attribute = name
 
@@ -70,9 +64,6 @@ class StorageSpec(Protocol):
 
     @property
     def callers(self) -> StoredCallers: ...
-
-    @property
-    def unique_per_handler(self) -> bool: ...
 
     @property
     def batched_handlers(self) -> frozenset[str]: ...

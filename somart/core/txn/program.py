@@ -9,11 +9,8 @@ from functools import cached_property, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
 
-from ..base.editions import Behaviours, behaviours_of
 from ..model.program_spec import (
-    LIVE_KINDS,
     PYTHON_FOLDER,
-    CellEvidence,
     Exposure,
     ManifestSpec,
     SettingSpec,
@@ -63,7 +60,7 @@ class ProgramSpec:
     variants: Mapping[str, Any] = field(default_factory=dict)
     package: str | None = None
     app_class: Callable[..., Any] | None = None
-    evidence: Mapping[str, CellEvidence] = field(default_factory=dict)
+    promises: Mapping[str, Sequence[str]] = field(default_factory=dict)
     records: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
     """The fields and declared field types of each record type, by name."""
     decimals: bool = False
@@ -72,21 +69,14 @@ class ProgramSpec:
     modules: str = ""
     """The directory of the Python modules of a program that was compiled in memory."""
 
-    edition: str = "2028"
+    states_edition: bool = False
+    """Whether soma.toml states the edition, which confirms that older data may be opened."""
     storage: StorageFacts = field(default_factory=StorageFacts)
     exposure: Exposure = field(default_factory=Exposure)
     comments: Mapping[str, str] = field(default_factory=dict)
     """The doc comments for OpenAPI, by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
-    unique_per_handler: bool = False
-    """Whether the `unique` key of a job excludes only jobs of the same handler."""
     has_external_calls: bool = False
     """Whether it has anything that a test double can replace."""
-    isolates_tests: bool = False
-    """Whether an external call without a stub fails a test."""
-    strict_job_status: bool = False
-    """Whether every returned HTTP status of 400 or above fails a job."""
-    needs_start_hook: bool = False
-    """Whether a node serves no call until its start hook has succeeded."""
     state_rules: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
     """The fields of each `StateRule`."""
     settings: tuple[SettingSpec, ...] = ()
@@ -95,11 +85,6 @@ class ProgramSpec:
     """What `soma eval` needs to link the sources of `source_map` again, in their order."""
     main_cell: str = ""
     """The name of the cell with the option `main`, if there is one."""
-
-    @property
-    def has(self) -> Behaviours:
-        """The behaviours of the program's edition."""
-        return behaviours_of(self.edition)
 
     @property
     def loaded_tests(self) -> Sequence[type[Cell]]:
@@ -127,7 +112,7 @@ class ProgramSpec:
             for name, own in self.records.items()
         }
         sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}
-        settings = self.decimals, facts.formats, facts.strict_types, facts.unchecked_sums
+        settings = self.decimals, facts.formats, True, ()
         return StoredTypes(records, sums, *settings, facts.wire_options)
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:
@@ -176,7 +161,7 @@ class ProgramSpec:
     @cached_property
     def live(self) -> tuple[type[Cell], ...]:
         """The top-level plain and agent cells."""
-        return tuple(cell for cell in self.cells if cell.soma_kind in LIVE_KINDS)
+        return tuple(cell for cell in self.cells if cell.soma_kind == "cell")
 
     @cached_property
     def all_cells(self) -> tuple[type[Cell], ...]:
@@ -197,12 +182,10 @@ class ProgramSpec:
         """The name of each state machine, by the name of its table."""
         return {m.table: m.name for cell in self.all_cells for m in cell.soma_machines.values()}
 
-    @cached_property
+    @property
     def has_interior(self) -> bool:
-        """Whether a live cell has an interior or a `runtime` section, which changes how `run`
-        works.
-        """
-        return any(cell.soma_children or cell.soma_runtime is not None for cell in self.live)
+        """Whether a live cell has an interior, whose handlers `soma run` can then call."""
+        return any(cell.soma_children for cell in self.live)
 
     def cell_at(self, path: str) -> type[Cell]:
         """Return the cell with a path as the source writes it, such as "Shop.Till"."""

@@ -33,13 +33,12 @@ def unescaped(stored: str) -> str:
     return from_sortable(stored.removeprefix(ESCAPE))
 
 
-def locate(key: str, hides: bool, row_at: Callable[[str], object]) -> str:
+def locate(key: str, row_at: Callable[[str], object]) -> str:
     """Return where the row of a key that begins with `__` is, or would be.
 
-    `hides` decides for a new row. Another edition may have stored it in the other form.
+    A program without edition 2028 may have stored it unescaped, and thereby hidden.
     """
-    usual, other = (key, escaped(key)) if hides else (escaped(key), key)
-    return other if row_at(usual) is None and row_at(other) is not None else usual
+    return key if row_at(escaped(key)) is None and row_at(key) is not None else escaped(key)
 
 
 def key_for_write(key: Value, value: Value) -> str:

@@ -61,7 +61,7 @@ class Forwarder:
         infos = [(cell.soma_path, info) for cell in cells for info in cell.soma_handlers.values()]
         if any(info.error_handler and info.changes for _, info in infos):
             infos = []  # its transaction has no receipt, so it could take effect twice
-        infos = [(cell, x) for cell, x in infos if x.affinity and not (x.outside or x.record)]
+        infos = [(cell, x) for cell, x in infos if x.affinity and not x.outside]
         owners = slot_owners(info for _, info in infos)
         self._handlers: dict[Hashable, Affinity] = {
             (cell, info.name): Affinity(info, owners) for cell, info in infos

@@ -16,8 +16,8 @@ from ...base.log_escaping import printable
 from ...context.external_effects import begin_effect, end_call, rule_out_effect
 from ...errors import invalid_value, type_error
 from ...model.program_spec import HandlerInfo
-from ...txn.replay_recording import observe_async
 from ...txn.transaction import check_final
+from ...txn.value_sources import observe_async
 from ...validation.handler_signature import ContractRegistry, ValidationError
 from ...validation.mismatch import TypeMismatch
 from ...validation.python_values import as_declared

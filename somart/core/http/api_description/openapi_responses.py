@@ -55,7 +55,7 @@ class ResponseDescriptions:
             for declared in authenticating_handlers(spec.exposure)
         ]
         self._takes_tokens = bool(self._authenticators or spec.manifest.bearer_tokens)
-        error = _error_schema(with_details=True)
+        error = _error_schema()
         self.schemas = {own_name(name): error for name in ("Error", "Unfit", "DefaultError")}
         self._message = own_reference("Error")
         self._custom: Content = []
@@ -330,7 +330,7 @@ def _result(kind: Type, wraps: bool) -> Json:
     return whole
 
 
-def _error_schema(with_details: bool) -> Json:
+def _error_schema() -> Json:
     """Return one schema for all statuses: clients get their union, and cannot narrow it."""
     parts = {"field": _TEXT, "got": _TEXT, "wanted": _TEXT}
     parts["path"] = {

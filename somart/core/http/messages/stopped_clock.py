@@ -7,14 +7,13 @@ from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime
 from typing import Any
 
-from ...txn.replay_recording import Recording, is_recording_active
+from ...txn.value_sources import ValueSource, has_sequential_source
 
 
-class _StoppedClock(Recording):
+class _StoppedClock(ValueSource):
     is_sequential = False
 
     def __init__(self, seconds: float) -> None:
-        super().__init__()
         today = datetime.fromtimestamp(seconds, UTC).date().isoformat()
         self._readings = {"now": int(seconds), "now_ms": int(seconds * 1000), "today": today}
 
@@ -24,6 +23,6 @@ class _StoppedClock(Recording):
 
 def clock_stopped_at(seconds: float | None) -> AbstractContextManager[object]:
     """Return a context in which programs read a Unix time, unless a test controls their clock."""
-    if seconds is None or is_recording_active():
+    if seconds is None or has_sequential_source():
         return nullcontext()
     return _StoppedClock(seconds).running()

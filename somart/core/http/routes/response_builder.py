@@ -224,16 +224,16 @@ def rejection_reply(
     return Response(status, body, headers=headers, error=reason, close=close)
 
 
-def validation_reply(invalid: ValidationError, with_details: bool) -> Response:
+def validation_reply(invalid: ValidationError) -> Response:
     """Return a 422 response that lists each invalid field. No handler has been called."""
-    return Response(422, _encode(validation_message(invalid, True)), error=str(invalid))
+    return Response(422, _encode(validation_message(invalid)), error=str(invalid))
 
 
-def validation_message(invalid: ValidationError, with_details: bool) -> str:
+def validation_message(invalid: ValidationError) -> str:
     """Return the JSON that describes invalid input, for both HTTP and WebSocket clients."""
     body: dict[str, Value] = {"error": str(invalid)}
     if invalid.problems:
-        body["fields"] = [problem.as_value(True) for problem in invalid.problems]
+        body["fields"] = [problem.as_value(with_details=True) for problem in invalid.problems]
     return to_json(body)
 
 

@@ -105,7 +105,7 @@ class SiteErrors:
             self._log.denial(request.path, error.detail)
             return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
         if isinstance(error, ValidationError):
-            return validation_reply(error, True), {}
+            return validation_reply(error), {}
         if isinstance(error, reentrant_calls.CallDepthExceeded):
             return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)

@@ -189,7 +189,7 @@ class SocketAccess:
         except RateLimited as limited:
             return to_json({"error": limited.reason, "retry_after": limited.seconds})
         except ValidationError as invalid:
-            return validation_message(invalid, True)
+            return validation_message(invalid)
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
             location = site.errors.location(failure)

@@ -22,7 +22,7 @@ from ...model.workflow_spec import is_generated
 from ...txn.cell import Cell
 from ...txn.program import ProgramSpec
 from .machine_diagram import machine_svg
-from .proof_panels import data_block, proofs
+from .proof_panels import data_block, results_panel
 
 PARTS = Path(__file__).parent / "assets"
 
@@ -106,10 +106,10 @@ def _cell(spec: ProgramSpec, cell: type[Cell], served: bool) -> str:
     ]
     parts = [("Handlers", handlers), ("Machines", machines), ("Slots", slots)]
     tables = "".join(_table(name, rows) for name, rows in parts)
-    badge, found = proofs(cell, spec.evidence.get(cell.soma_name))
+    found = results_panel(spec, cell)
     drawn = "".join(machine_svg(machine) for machine in cell.soma_machines.values())
     return (
-        f"<section><h2>cell <code>{escape(cell.soma_name)}</code>{note} {badge}</h2>"
+        f"<section><h2>cell <code>{escape(cell.soma_name)}</code>{note}</h2>"
         f"{drawn}{labelled(found)}{tables}</section>"
     )
 

@@ -1,4 +1,4 @@
-"""The dashboard's verification panels: badges, memory budget and results.
+"""The dashboard's verification panels: the build's proofs, invariants and promises.
 
 A program served from source carries the checker's results in `ProgramSpec.evidence`. A built
 package has a certificate instead, so its panels show only what its classes declare.
@@ -12,26 +12,8 @@ from html import escape
 from typing import Any
 
 from ...base.build_certificate import CERTIFICATE
-from ...base.units import format_size
-from ...model.program_spec import CellEvidence
 from ...txn.cell import Cell
 from ...txn.program import ProgramSpec
-
-_PARTS = {
-    "slots": "slots",
-    "handler": "handler peak",
-    "state": "state machine",
-    "runtime": "runtime",
-}
-
-
-def proofs(cell: type[Cell], evidence: CellEvidence | None) -> tuple[str, str]:
-    """Return the HTML of a cell's badge and of its panels: budget, handler peaks and results."""
-    if evidence is None:
-        return "", _results(cell, evidence)
-    kind = evidence.badge
-    badge = f'<span class="badge {kind}">memory: {kind}</span>'
-    return badge, _budget(evidence) + _peaks(evidence) + _results(cell, evidence)
 
 
 def proofs_line(spec: ProgramSpec) -> dict[str, str]:
@@ -70,53 +52,20 @@ def on_stored_data(line: dict[str, str], rules: list[dict[str, Any]]) -> dict[st
     return {"level": "warn", "text": f"{line['text']} They assume valid stored data: see Rules."}
 
 
-def _budget(evidence: CellEvidence) -> str:
-    whole = max(evidence.total, evidence.declared or 0, 1)
-    sizes = {part: getattr(evidence, part) for part in _PARTS}
-    legend = ", ".join(f"{_PARTS[part]} {format_size(size)}" for part, size in sizes.items())
-    declared = "none" if evidence.declared is None else format_size(evidence.declared)
-    return (
-        f'<h3>Memory budget</h3><meter min="0" max="{whole}" value="{evidence.total}" '
-        f'aria-label="peak of the budget"></meter>'
-        f"<p>{legend}; estimated peak {format_size(evidence.total)}, declared {declared}</p>"
-    )
-
-
-def _peaks(evidence: CellEvidence) -> str:
-    rows = "".join(
-        f"<tr><td><code>{escape(name)}</code></td><td>{format_size(peak)}</td></tr>"
-        for name, peak in evidence.handlers.items()
-    )
-    return f"<h3>Handler peaks</h3><table>{rows}</table>" if rows else ""
-
-
-def _results(cell: type[Cell], evidence: CellEvidence | None) -> str:
+def results_panel(spec: ProgramSpec, cell: type[Cell]) -> str:
+    """Return the HTML of a cell's invariants and promises."""
     rows = "".join(
         f"<tr><td>{escape(name)}</td><td>{escape(verdict)}</td></tr>"
-        for name, verdict in _verdicts(cell, evidence)
+        for name, verdict in _verdicts(spec, cell)
     )
     return f"<h3>Results</h3><table>{rows}</table>" if rows else ""
 
 
-def _verdicts(cell: type[Cell], evidence: CellEvidence | None) -> Iterator[tuple[str, str]]:
-    if evidence is not None:
-        yield "memory budget", _budget_verdict(evidence)
+def _verdicts(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, str]]:
     for rule in cell.soma_invariants.values():
         yield f"invariant: {rule.source}", "checked at runtime"
-    if evidence is not None:
-        for promise in evidence.promises:
-            yield f"promise: {promise}", "enforced by checker"
-
-
-def _budget_verdict(evidence: CellEvidence) -> str:
-    if evidence.declared is None:
-        return "none declared"
-    if evidence.unbounded:
-        return "not bounded: " + "; ".join(evidence.unbounded)
-    relation = "≤" if evidence.total <= evidence.declared else ">"
-    return (
-        f"peak {format_size(evidence.total)} {relation} declared {format_size(evidence.declared)}"
-    )
+    for promise in spec.promises.get(cell.soma_name, ()):
+        yield f"promise: {promise}", "enforced by checker"
 
 
 # --- machine-readable data ------------------------------------------------------------------------
@@ -130,8 +79,7 @@ def data_block(spec: ProgramSpec) -> str:
 
 
 def _data(spec: ProgramSpec, cell: type[Cell]) -> dict[str, Any]:
-    evidence = spec.evidence.get(cell.soma_name)
-    found: dict[str, Any] = {
+    return {
         "name": cell.soma_name,
         "machines": [
             {
@@ -145,13 +93,5 @@ def _data(spec: ProgramSpec, cell: type[Cell]) -> dict[str, Any]:
             }
             for machine in cell.soma_machines.values()
         ],
-        "results": [
-            {"name": name, "verdict": verdict} for name, verdict in _verdicts(cell, evidence)
-        ],
+        "results": [{"name": name, "verdict": verdict} for name, verdict in _verdicts(spec, cell)],
     }
-    if evidence is not None:
-        sizes = {part: getattr(evidence, part) for part in _PARTS}
-        found["badge"] = evidence.badge
-        found["budget"] = {**sizes, "declared": evidence.declared}
-        found["handlers"] = dict(evidence.handlers)
-    return found

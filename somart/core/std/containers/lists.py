@@ -145,7 +145,7 @@ def _first_of(xs: list[Value]) -> list[Value]:
 
 
 def distinct_key(item: Value) -> str:
-    """Return the text by which `distinct` compares. Since 2028 it ignores the order of fields."""
+    """Return the text by which `distinct` compares. It ignores the order of fields."""
     is_nested = type(item) in (dict, list, Variant)
     return text(_in_order(item) if is_nested else item)
 

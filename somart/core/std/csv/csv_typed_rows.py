@@ -190,7 +190,7 @@ def cell_value(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bo
     try:
         return kind.read(cell)
     except TypeMismatch:
-        if kind.optional and cell == "null":  # as `to_csv` writes `()` before edition 2028
+        if kind.optional and cell == "null":  # as many programs write a missing value
             return None
         raise
 

@@ -6,8 +6,8 @@ import random as _random
 
 from ...base.system import after_fork
 from ...errors import type_error
-from ...txn.replay_recording import observe
 from ...txn.transaction import CURRENT
+from ...txn.value_sources import observe
 from ...values.number_coercion import as_int
 from ...values.value_types import Value
 

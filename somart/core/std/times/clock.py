@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ...txn.replay_recording import Recording, observe
 from ...txn.transaction import waiting
+from ...txn.value_sources import ValueSource, observe
 from ...values.number_coercion import as_int
 from ...values.value_types import Value
 
@@ -37,11 +37,10 @@ def _milliseconds() -> int:
     return time.time_ns() // 1_000_000
 
 
-class ClockOverride(Recording):
-    """A recording that makes handlers read the clock `wall`, in ms since the Unix epoch."""
+class ClockOverride(ValueSource):
+    """A source that makes handlers read the clock `wall`, in ms since the Unix epoch."""
 
     def __init__(self, wall: Callable[[], int]) -> None:
-        super().__init__()
         self.wall = wall
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:

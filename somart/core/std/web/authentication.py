@@ -21,9 +21,9 @@ from ...model.user_prefixes import reserved_prefixes
 from ...ops import refused
 from ...policies.rights import notes_of
 from ...storage.rows import TableEntry
-from ...txn.replay_recording import observe
 from ...txn.sessions import CURRENT_SESSIONS
 from ...txn.transaction import CURRENT
+from ...txn.value_sources import observe
 from ...validation.claims import wire_claims
 from ...values.json_codec import to_json
 from ...values.value_types import Value

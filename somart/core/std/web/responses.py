@@ -64,11 +64,6 @@ def redirect(*args: Value) -> dict[str, Value]:
     return {STATUS: status, "_body": "", "Location": address}
 
 
-def redirect_without_fallback(*args: Value) -> dict[str, Value]:
-    """Build a redirect before edition 2028, where a second argument has no meaning."""
-    return redirect(*args[:1])
-
-
 def sse(*args: Value) -> dict[str, Value]:
     """Build a response that streams the events of these channels."""
     return {STREAM: True, "_streams": [text(v) for v in args]}

@@ -8,8 +8,8 @@ from ...errors import SomaError
 from ...executor.app import current_app
 from ...http.auth import passwords
 from ...http.auth.secrets import MissingSecret, environment_of
-from ...txn.replay_recording import observe
 from ...txn.transaction import CURRENT
+from ...txn.value_sources import observe
 from ...values.value_types import Value
 from ..times.clock import now
 from .authentication import given_claims, user_and_roles

@@ -70,7 +70,7 @@ class Machine:
             return entity
         if not is_reserved_key(entity):
             return escaped(entity)
-        return locate(entity, False, partial(reader.get, self.table))
+        return locate(entity, partial(reader.get, self.table))
 
     def status(self, instance: Value) -> str:
         """Return an entity's current state, which is the initial state if it is unknown."""
@@ -263,7 +263,6 @@ class MachineDecl:
         shared: bool = False,
         table: str = "",
         stored_states: Mapping[str, str] | None = None,
-        any_id: bool = False,
         awaited: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
         self.name = name
@@ -271,8 +270,6 @@ class MachineDecl:
         self.arrows = tuple(transitions)
         self.props = tuple(props)
         self.shared = shared
-        self.any_id = any_id
-        """Whether a new id that begins with `__` is listed and counted like any other."""
         self.awaited = dict(awaited or {})
         """The jobs that handlers enqueue on entering a state, in order to leave it."""
         self.table = table

@@ -55,24 +55,24 @@ def declined_status(why: Mapping[str, Value]) -> int | None:
 
 
 def error_of(
-    outcome: Value, strict: bool, is_error: Callable[[Failure], bool] = names_error
+    outcome: Value, is_error: Callable[[Failure], bool] = names_error
 ) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
-    A failure is a Map that `is_error`, or a response with a retryable status. If `strict`, any
-    other status of 400 or above is a permanent failure, whichever builtin has reported it.
+    A failure is a Map that `is_error`, or a response with a retryable status. Any other
+    status of 400 or above is a permanent failure, whichever builtin has reported it.
     """
     if type(outcome) is not dict:
         return None
     if is_error(outcome):
         found = _CLIENT_ERROR.match(text(outcome["error"]))
-        if not (strict and found and found[1]):
+        if not (found and found[1]):
             return outcome
         status, why = int(found[1]), outcome
     elif outcome.keys() >= _RESPONSE:
         status = outcome["status"]
         why = {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
-    elif strict and has_marker(outcome, STATUS):
+    elif has_marker(outcome, STATUS):
         status = outcome[STATUS]
         why = {"error": f"status code {status}", "body": outcome.get("_body")}
     else:
@@ -80,17 +80,15 @@ def error_of(
     if type(status) is not int or status < 400:
         return why if why is outcome else None
     is_retryable = status in _RETRYABLE or status >= 500
-    if not strict:
-        return why if is_retryable else None
     return {"status": status, "retry": is_retryable or "retry_in" in why, **why}
 
 
 def check_result(
-    job: Job, result: Value, strict: bool, is_error: Callable[[Failure], bool] = names_error
+    job: Job, result: Value, is_error: Callable[[Failure], bool] = names_error
 ) -> None:
     """Raise SomaError if the result of a transactional job or of a callback is a failure.
 
-    If `strict`, a failed request or response is one too, unless a callback returns it.
+    A failed request or response is one too, unless a callback returns it.
     """
     unless_failed(result)
     if job.stage == CALL:
@@ -104,7 +102,7 @@ def check_step_result(result: Value) -> None:
 
 
 def _check_response(result: Value, is_error: Callable[[Failure], bool]) -> None:
-    why = error_of(result, True, is_error)
+    why = error_of(result, is_error)
     if why is None:
         return
     if why is not result or why.get("status") == 0 or _CLIENT_ERROR.match(text(why["error"])):

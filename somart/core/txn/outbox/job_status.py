@@ -103,9 +103,7 @@ def _latest(app: StorageHost, row: str) -> Iterator[_Latest]:
 
 
 def _rows_of(app: StorageHost, job: Job) -> list[str]:
-    rows = [key_digest(job.unique)]
-    rows.append(_handler_row(job))
-    return rows
+    return [key_digest(job.unique), _handler_row(job)]
 
 
 def is_key_taken(app: StorageHost, job: Job) -> bool:

@@ -22,8 +22,8 @@ from ...storage.overlay import Overlay
 from ...storage.readers import header_of
 from ...storage.rows import Key, TableEntry
 from ...values import Value
-from ..replay_recording import stop_recording
 from ..transaction import CURRENT, Abandoned, Allowance, Transaction
+from ..value_sources import use_real_values
 
 Running = Coroutine[NotFetched, None, Value]
 Body = Callable[..., Running]
@@ -114,7 +114,7 @@ class _Rehearsal:
     def _enter(self) -> None:
         CURRENT.set(self._scratch)
         CAUSE.set(self._scratch.cause)
-        stop_recording()
+        use_real_values()
 
     def advance(self, allowance: Allowance) -> list[NotFetched]:
         """Run until data is missing, and return the fetches, with those of the body's own loops."""

@@ -1,6 +1,6 @@
-"""Slots with Int keys, `Map<Int, T>` in edition 2028.
+"""Slots with Int keys: `Map<Int, T>`.
 
-The keys are stored as decimal text, as in every edition, so the data needs no migration. Stores
+The keys are stored as decimal text, as in every release. Stores
 order them as text, so queries take the numeric order from an index.
 """
 

@@ -14,7 +14,6 @@ from ...errors import (
     REQUIRE_FAILED,
     TYPE,
     as_soma_error,
-    invalid_value,
     invariant_violated,
     require_failed,
 )
@@ -109,8 +108,7 @@ class Slot:
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
         is_exact = self._spec.types.keeps_strings(parse_type(self._type).row)
         self._parses = not (is_exact or decl.declared.holds_strings)
-        self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
-        self._hides_keys = not decl.any_key
+        self._timed = self.rules.timed
         self._evicts = self.rules.evict is not None
         self._unique_fields = decl.unique
         self.unique: list[UniqueFields] = []
@@ -303,17 +301,15 @@ class Slot:
         return unescaped(key)
 
     def stored_key(self, key: str) -> str:
-        """Return where a key's row is, or would be. Another edition may have stored it."""
+        """Return where a key's row is, or would be. An earlier release may have hidden it."""
         if not is_reserved_key(key):
             return escaped(key)
-        return locate(key, self._hides_keys, partial(CURRENT.get().get, self._table))
+        return locate(key, partial(CURRENT.get().get, self._table))
 
     def _key_to_write(self, key: str) -> str:
         """Return `stored_key`, after making a row visible that an earlier version has hidden."""
         stored, transaction = self.stored_key(key), CURRENT.get()
-        if self._fully_listed and is_reserved_key(stored):
-            self._reject_if_new(stored)
-        if self._hides_keys or not is_reserved_key(stored):
+        if not is_reserved_key(stored):
             return stored
         transaction.write(self._table, escaped(key), transaction.get(self._table, key))
         transaction.write(self._table, key, None)
@@ -603,11 +599,6 @@ class Slot:
     def _retained(self, entry: TableEntry) -> bool:
         retain = self.rules.retain
         return retain is not None and self._clock() < entry.written + retain
-
-    def _reject_if_new(self, key: str) -> None:
-        if CURRENT.get().get(self._table, key) is None:
-            what = self._call_text("set", key)
-            raise invalid_value(f"a key of slot '{self.name}' cannot begin with __: {what} refused")
 
     def _reject_if_retained(self, entry: TableEntry, key: str) -> None:
         if self._retained(entry):

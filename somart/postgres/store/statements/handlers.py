@@ -75,7 +75,7 @@ class Variant:
 
 class PlannedHandler:
     def __init__(
-        self, app: Any, grows: bool, plan: Callable[[], r.Terms] | str, builtins: Mapping[str, Any]
+        self, app: Any, grows: bool, plan: Callable[[], r.Terms], builtins: Mapping[str, Any]
     ) -> None:
         self.grows = grows
         self.terms = plan()

@@ -1,12 +1,10 @@
-"""The part of `soma fix` that gives a project the latest edition and its preferred spellings."""
+"""The part of `soma fix` that applies the edits of diagnostics, in all files of a project."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import chain
 from pathlib import Path
-
-from somart.core.base.editions import LATEST
 
 from ...autofix import Fix
 from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
@@ -28,27 +26,18 @@ from ...check.traps.synonyms import check_synonyms
 from ...check.types.time_units import check_time_units
 from ...check.types.type_errors import fixable_traps
 from ...frontend.base import limits
-from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import edition_of
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...load import read_source
-from ...manifest import load_manifest
 from ...resolve.annotations.routes import served_cell
 from .folder_programs import FolderPrograms, Texts
 
 _FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
 
 
-def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, ...]:
-    """Move a project through each later edition, as far as it keeps its meaning. Raises OSError.
-
-    The manifest applies to every program in its folder, so all of them are upgraded or none is.
-    """
-    path = folder.main
-    if any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
-        return ()
-    fixes: list[Fix] = []
-    fixes += _fix_private_names(folder) + _fix_generic_helpers(folder)
+def fix_project(folder: FolderPrograms) -> tuple[Fix, ...]:
+    """Apply the fixes that add no error to any program of the folder. Raises OSError."""
+    fixes = _fix_private_names(folder) + _fix_generic_helpers(folder)
     for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
         fixes += _pin_names(folder, code)
     fixes += _fix_warnings(folder)
@@ -57,8 +46,7 @@ def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, 
 
 def programs_with_migrations(folder: FolderPrograms) -> dict[Path, Program]:
     """Load the programs that may have migrations, for `keep_digests`."""
-    mains = folder.mains if edition_of(folder.main) else []
-    loaded = ((main, folder.load(main).program) for main in mains)
+    loaded = ((main, folder.load(main).program) for main in folder.mains)
     return {m: one for m, one in loaded if one and any("migrate" in s.text for s in one.sources)}
 
 
@@ -136,7 +124,7 @@ def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) 
     """Apply fixes to their files and return them, or apply none if they would add an error."""
     if not (fixes := _by_file(located)):
         return []
-    allowed, texts = len(folder.errors({}, LATEST)), _applied({}, fixes)
+    allowed, texts = len(folder.errors({})), _applied({}, fixes)
     if not _adds_no_error(folder, texts, allowed):
         return []
     folder.write(texts)
@@ -144,7 +132,7 @@ def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) 
 
 
 def _adds_no_error(folder: FolderPrograms, texts: Texts, allowed: int) -> bool:
-    errors = folder.errors(texts, LATEST)
+    errors = folder.errors(texts)
     return len(errors) <= allowed and not any(error.code.startswith("E0") for error in errors)
 
 
@@ -172,7 +160,7 @@ def _without_new_errors(
 
     Usually one check clears them all. Otherwise bisection finds those that it does not.
     """
-    allowed, pending = len(folder.errors(texts, LATEST)), [fixes]
+    allowed, pending = len(folder.errors(texts)), [fixes]
     safe: list[tuple[str, Fix]] = []
     while pending:
         tried = pending.pop()
