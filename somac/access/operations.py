@@ -150,7 +150,8 @@ class Operations:
             return built
         if (use := self._effects.at(body, node)) and builtin:
             return self._with_effects(builtin, use, args)
-        result = _pure(node.name, builtin, [v.exact(x) if x.literal else x for x in args], [])
+        # Committed fingerprints contain the name as it is written.
+        result = _pure(node.spelling, builtin, [v.exact(x) if x.literal else x for x in args], [])
         if node.name == "sse":
             self._note(Kind.STREAM, node, result)
         elif self._trace.as_system and self._program.is_generated(node.name.rpartition(".")[2]):
@@ -198,7 +199,8 @@ class Operations:
             with trace.inside(v.apply(use.name, *args[:2])):
                 return v.apply(use.name, *(self._code.call(x.callee, args[2:]) for x in edges))
         draw = [trace.drawn(use.name)] if use.effects & _DRAWS else []
-        result = _pure(use.name, builtin, [*args, *draw], [])
+        name = use.node.spelling if isinstance(use.node, n.Call) and use.node.synonym else use.name
+        result = _pure(name, builtin, [*args, *draw], [])
         if use.effects & Effect.RANDOM and "one-way" not in builtin.traits:
             result = v.from_origin(result, v.Draw(None, result.digest), *result.shows)
         if use.effects & (Effect.PUBLISH | Effect.WRITE_STREAM):
@@ -362,7 +364,7 @@ def _pure(name: str, builtin: Builtin | None, args: list[Value], results: list[V
         return v.outcome(name, *args, *results)
     if (item := args[0].item) is None:
         return whole
-    items = items_of(name, len(args))
+    items = items_of(builtin.name, len(args))
     if items is Items.SOME:
         return v.with_item(whole, item)
     if items is Items.ONE:

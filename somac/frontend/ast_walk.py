@@ -7,7 +7,7 @@ inspects no others. Traversal is iterative, and the parser limits the depth of t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
 from itertools import chain
@@ -162,3 +162,13 @@ def supplied_names(node: Node) -> Iterator[tuple[str, Node]]:
         yield from ((name, node.subject) for part in parts for name in bound_names(part))
     elif isinstance(node, n.Call):
         yield from ((arg.param, node.args[0]) for arg in node.args[1:] if isinstance(arg, n.Lambda))
+
+
+def variable_starts(nodes: Iterable[n.Node]) -> dict[str, int]:
+    """Return the offset from which each name that these nodes bind may be a variable."""
+    starts: dict[str, int] = {}
+    for node in nodes:
+        for name in bound_names(node):
+            start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
+            starts[name] = min(start, starts.get(name, start))
+    return starts

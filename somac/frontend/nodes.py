@@ -153,6 +153,12 @@ class Call(Node):
     piped: bool = field(default=False, kw_only=True)
     bare: bool = field(default=False, kw_only=True, compare=False, repr=False)
     stage: Span | None = field(default=None, kw_only=True, compare=False, repr=False)
+    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
+
+    @property
+    def spelling(self) -> str:
+        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
+        return self.synonym or self.name
 
     @property
     def site(self) -> Span:
@@ -180,6 +186,12 @@ class Field(Node):
 
     target: Expr
     name: str
+    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
+
+    @property
+    def spelling(self) -> str:
+        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
+        return self.synonym or self.name
 
 
 INDEX = "[]"
@@ -196,6 +208,12 @@ class Method(Node):
     target: Expr
     name: str
     args: tuple[Expr, ...]
+    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
+
+    @property
+    def spelling(self) -> str:
+        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
+        return self.synonym or self.name
 
 
 def is_call(node: Node) -> bool:

@@ -256,7 +256,7 @@ class Amounts:
     def _builtin(self, name: str, args: Args) -> Amount | None:
         if not args or (name == "map" and not self._code.function(self._body, args[-1])):
             return None
-        if name in ("take", "top", "bottom", "slice") and len(args) == 2 + (name == "slice"):
+        if name in ("take", "bottom", "slice") and len(args) == 2 + (name == "slice"):
             size, count = self.of(args[0]).size, self.of(args[-1])
             is_limit = count.is_natural and not (name == "slice" and self.may_be_omitted(args[-1]))
             return _list(_smallest([size, count.most]) if is_limit or self._is_lenient else size)

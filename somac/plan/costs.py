@@ -763,7 +763,7 @@ class _QueryCost:
                 rows += amounts.of(args[0]).most + Bound.of(method == "nth")
             elif method == "slice" and amounts.may_be_omitted(args[-1]):
                 return rows, self._costs.scan(self._slot[1], self._read)
-            elif method in ("take", "top", "bottom", "slice"):
+            elif method in ("take", "bottom", "slice"):
                 rows += amounts.of(args[-1]).most
                 for arg in (x for x in args if not amounts.of(x).is_natural):
                     if isinstance(arg, n.Int):

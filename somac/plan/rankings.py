@@ -73,9 +73,9 @@ class RankingReader:
         match self._code.builtin(self._body, limit):
             case "first", _:
                 return n.Int(1)
-            case "take" | "top", (_, n.Int() as literal):
+            case "take", (_, n.Int() as literal):
                 return literal
-            case "take" | "top", (rows, n.Name() as name):
+            case "take", (rows, n.Name() as name):
                 var = self._code.variable(self._body, name)
                 if var is None or var.origin == "assigned" or self._code.types.conversion(name):
                     return None  # reading it may fail

@@ -203,11 +203,11 @@ class SlotReads:
             method = stage.method
             if method in _SINGLE or stage.options.get("stops"):
                 return skipped, beyond(build.constant(1 if method in _SINGLE else QUERY_PROBE_KEYS))
-            if method not in ("drop", "take", "top", "bottom", "slice", "nth", "item"):
+            if method not in ("drop", "take", "bottom", "slice", "nth", "item"):
                 continue
             if not build.is_given(*args):
                 break
-            if method in ("take", "top", "bottom"):
+            if method in ("take", "bottom"):
                 return skipped, beyond(args[0])
             if stage.steps[0][0].name == "reverse":
                 return zero, build.add(r.CALL, "-", zero, args[0])

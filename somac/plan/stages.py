@@ -66,7 +66,6 @@ StageMethod = Literal[
     "flatten",
     "join",
     "take",
-    "top",
     "bottom",
     "drop",
     "slice",
@@ -103,7 +102,7 @@ def _steps(*names: q.StepName) -> tuple[Steps, ...]:
 
 
 _BUILTINS = {
-    **dict.fromkeys(("take", "top", "item"), _Builtin((1,), _steps("take"))),
+    **dict.fromkeys(("take", "item"), _Builtin((1,), _steps("take"))),
     **dict.fromkeys(("any", "all"), _Builtin((1,), _steps("filter", "exists"))),
     **dict.fromkeys(("map", "pluck"), _Builtin((1,), _steps("map"))),
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import misspelt, nearest
-from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.expansion.builtin_types import formatted_types, has_int_keys
 from ..frontend.expansion.decimals import has_decimals
@@ -230,7 +229,7 @@ class Declarations:
         resolution = resolve(self.program)
         match body.block.statements:
             case [*_, n.ExprStmt(n.Method(target, name))] if resolution.slot(body, target):
-                has_no_value = name in OPERATIONS and OPERATIONS[name].name in ("set", "append")
+                has_no_value = name in ("set", "append")
                 return has_no_value and n.Return not in map(type, resolution.nodes(body))
         return False
 

@@ -15,8 +15,7 @@ from . import model as t
 from .declarations import Declarations
 from .flow import PRESENT, Flow
 
-_TYPE_TESTS = ("type_of", "is_type", "is_a")
-_HAS = ("has", "contains")
+_TYPE_TESTS = ("type_of", "is_type")
 _OPPOSITE = {"==": "!=", "!=": "=="}
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _TESTS = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
@@ -145,7 +144,7 @@ class Narrowing:
             case n.Binary("==" | "!=" | "<" | "<=" | ">" | ">=" as op, left, right):
                 self._compared(left, op, right, truth)
                 self._compared(right, _MIRRORED.get(op, op), left, truth)
-            case n.Method(target, name, (key,)) if name in _HAS:
+            case n.Method(target, "has", (key,)):
                 self._contains(target, key, truth)
             case n.Call("contains", (target, key)):
                 self._contains(target, key, truth)

@@ -16,6 +16,7 @@ from ..frontend.ast_walk import rewrite, walk
 from ..frontend.catalogue.builtins import Effect, builtins_with
 from ..frontend.declarations.row_rules import expanded
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.expansion.preferred_names import with_preferred_names
 from ..frontend.linking.slot_names import resolve_slot_names
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of, stated_rules
@@ -55,7 +56,8 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
             continue
         rule = rewrite(rule, optional_chain)
         cell = _owner(program, rule)
-        rule = rule if cell is None else resolve_slot_names(program, cell, rule)
+        if cell is not None:
+            rule = with_preferred_names(program, cell, resolve_slot_names(program, cell, rule))
         if cell is not None and isinstance(rule := expanded(program, cell, rule), Diagnostic):
             wrong.append(rule)
         elif cell is not None and rule not in cell.sections:

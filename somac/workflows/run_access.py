@@ -12,7 +12,6 @@ from somart.core.model.workflow_spec import generated_name
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..frontend.catalogue.builtins import Effect
-from ..frontend.catalogue.slot_operations import canonical_name
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
 from ..resolve.annotations.slot_annotations import slot_annotations
@@ -30,7 +29,7 @@ def may_lose_rows(program: Program, cell: n.Cell, name: str) -> bool:
     if slot and any(getattr(node, "value", "") == "cascade" for node in walk(slot)):
         return True
     return any(
-        node.target == n.Name(name) and canonical_name(node.name) == "delete"
+        node.target == n.Name(name) and node.name == "delete"
         for other in program.cells
         for node in walk(other)
         if isinstance(node, n.Method)

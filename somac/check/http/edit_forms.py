@@ -15,7 +15,6 @@ from somart.core.base.log_escaping import is_secret_field
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
 from ...frontend.catalogue.builtins import has_trait
-from ...frontend.catalogue.slot_operations import canonical_name
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.form_records import BIND_FORM, form_record
 from ...frontend.expansion.wire_notes import NOT_SECRET
@@ -112,7 +111,7 @@ class _Flow:
                 return self._arms(node)
             case n.Call():
                 return self._call(node)
-            case n.Method(n.Name(slot), name, (key, value)) if canonical_name(name) == "set":
+            case n.Method(n.Name(slot), name, (key, value)) if name == "set":
                 lost = {at: x for at, x in self.follow(value).items() if x not in self._safe}
                 if lost and not (slot in self._safe or self._is_fresh(key)):
                     self.losses.append((node, lost))
@@ -155,7 +154,7 @@ class _Flow:
                 self._assume(right, holds)
             case n.Binary("==" | "!=" as op, left, n.Unit() | n.Str("")):
                 self._assume(left, holds == (op == "!="))
-            case n.Method(n.Name(slot), name) if canonical_name(name) in ("has", "get"):
+            case n.Method(n.Name(slot), name) if name in ("has", "get"):
                 if not holds:
                     self._safe.add(slot)
             case n.Name(name) if isinstance(self._definitions.get(name), n.Method):

@@ -233,7 +233,7 @@ class _Analysis:
             return {params.index("_id"): as_text(terms.term(call[1][0]))}
         if edge.kind == "invariant" and isinstance(edge.node, n.Method):
             slot = self.resolution.slot(edge.caller, edge.node.target)
-            if slot is None or not edge.node.args or OPERATIONS[edge.node.name].name not in _KEYED:
+            if slot is None or not edge.node.args or edge.node.name not in _KEYED:
                 return {}
             key = terms.term(edge.node.args[0])
             return {params.index("_key"): key if tuple_key(slot[1]) else as_text(key)}

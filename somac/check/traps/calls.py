@@ -29,7 +29,7 @@ _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
     ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
     ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),
     (
-        "top take bottom drop",
+        "take bottom drop",
         _is_negative(1),
         "keeps all items for a negative count",
         "use `slice`",
@@ -47,7 +47,7 @@ _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
         'write `regex_find_all(text, "(?s).")`',
     ),
     (
-        "is_type is_a",
+        "is_type",
         lambda use: use.string(1) in (*SCALARS, "List", "Map"),
         "is always false for a built-in type",
         "compare `type_of(x)` with the name",
@@ -98,7 +98,7 @@ def _appending_list(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 def hidden_handler(use: BuiltinUse) -> Body | None:
     """Return the handler that a call of a builtin was probably meant for."""
-    handler = use.context.resolution.handler(use.body.cell, use.name)
+    handler = use.context.resolution.handler(use.body.cell, use.node.spelling)
     if handler is None or handler.root is use.body.root or not handler.takes(len(use.args)):
         return None
     if use.node.span.source in use.context.program.migration_files:  # it cannot mean the program
@@ -123,10 +123,10 @@ def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]
     if not starts:
         return
     for node in calls(nodes):
-        is_visible = node.name in starts and starts[node.name] <= node.site.start
+        is_visible = node.spelling in starts and starts[node.spelling] <= node.site.start
         target = context.resolution.call(body, node)
         if is_visible and isinstance(target, BuiltinCall | HandlerCall):
-            message = f"this calls the function `{node.name}`, not the lambda in the variable"
+            message = f"this calls the function `{node.spelling}`, not the lambda in the variable"
             yield trap("A436", message, node, "rename the variable")
 
 
@@ -176,7 +176,7 @@ def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if one.slot is None or one.slot[1].type.name != "Map":
             continue
         node = one.node
-        if isinstance(node, n.Field | n.Method) and node.name == "entries":
+        if isinstance(node, n.Field | n.Method) and node.synonym == "entries":
             at = node.span.source.text.index("entries", node.target.span.end)
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")

@@ -24,7 +24,7 @@ from .findings import trap
 from .variables import visible_variable
 
 _CODE = "A515"
-_LOOKUPS = (n.INDEX, "get", "has", "contains")
+_LOOKUPS = (n.INDEX, "get", "has")
 _TESTS: dict[str, Callable[[float, float], bool]] = {
     "==": operator.eq,
     "!=": operator.ne,
@@ -290,7 +290,7 @@ class _Conditions:
             return not fields or fields.keys() >= REQUEST_FIELDS.keys()
         if isinstance(value, n.Call):
             return items_of(value.name, len(value.args)) is Items.ONE
-        return isinstance(value, n.Method) and value.name not in ("has", "contains")
+        return isinstance(value, n.Method) and value.name != "has"
 
     # --- Names as patterns ------------------------------------------------------------------------
 

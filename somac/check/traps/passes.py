@@ -9,6 +9,7 @@ from ...frontend.source import Source, Span
 from ..context import CheckContext
 from .calls import check_calls, hidden_handler
 from .constant_conditions import check_constant_conditions
+from .deprecations import check_deprecations
 from .findings import builtin_uses
 from .framework_habits import check_framework_habits
 from .misread_literals import check_misread_literals
@@ -21,7 +22,6 @@ from .rollbacks import check_rollbacks
 from .slot_kinds import check_slot_kinds
 from .statements import check_statements
 from .strings import check_strings
-from .synonyms import check_synonyms
 from .syntax import check_syntax
 from .untrusted_urls import check_untrusted_urls
 from .unused_values import check_unused_values
@@ -102,7 +102,7 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
     lines = {_line(d) for d in found if d.severity is Severity.ERROR}
-    traps = [*find_traps(context), *(check_synonyms(context) if context.warns else ())]
+    traps = [*find_traps(context), *(check_deprecations(context) if context.warns else ())]
     for general in _futile_code(context):
         # A more specific rule has the better advice.
         if not any(_overlap(general.span, specific.span) for specific in traps):

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.annotations import describe_targets, meanings_of
 from ...frontend.catalogue.builtins import BUILTINS
+from ...frontend.catalogue.synonyms import BUILTIN_SYNONYMS
 from ...frontend.syntax.foreign_syntax import library_hint
 from ...reference.entries import entries
 from ...reference.lookup import (
@@ -31,6 +32,7 @@ def explain_word(query: str) -> int:
     if _DIAGNOSTIC.fullmatch(query):
         return _explain_diagnostic(query)
     word = bare_word(query)
+    word = BUILTIN_SYNONYMS.get(word, word)
     if word in entries():
         print_stdout(with_commands(format_entry(entries()[word]), "builtins"))
         if other_meanings := declared_sections(word):

@@ -18,11 +18,11 @@ from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
 from ...check.storage.query_costs import check_queries
 from ...check.storage.unshared_cells import check_unshared_cells
+from ...check.traps.deprecations import check_deprecations
 from ...check.traps.passes import find_traps
 from ...check.traps.propagation import check_propagation
 from ...check.traps.responses import check_responses
 from ...check.traps.slot_kinds import check_slot_kinds
-from ...check.traps.synonyms import check_synonyms
 from ...check.types.time_units import check_time_units
 from ...check.types.type_errors import fixable_traps
 from ...frontend.base import limits
@@ -63,7 +63,7 @@ def keep_digests(folder: FolderPrograms, programs: dict[Path, Program]) -> list[
 
 def _fixable(context: CheckContext) -> list[Diagnostic]:
     return [
-        *check_synonyms(context),
+        *check_deprecations(context),
         *check_propagation(context),
         *check_slot_kinds(context),
         *check_policies(context),

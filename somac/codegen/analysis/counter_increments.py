@@ -168,7 +168,7 @@ class _IncrementFinder:
 
     def _set(self, node: n.Method) -> tuple[n.Slot, n.Expr] | None:
         """Return the slot and key if `node` is `s.set(k, v)` on an eligible slot."""
-        if node.name not in ("set", "put") or len(node.args) != 2:
+        if node.name != "set" or len(node.args) != 2:
             return None
         slot = self._slot(node.target)
         return None if slot is None else (slot, node.args[0])

@@ -152,7 +152,7 @@ class ResponseShape:
                 flows[here, _RESULT] |= self._paths(body, value)
             case n.For(name, items) | n.Call(_, (items, n.Lambda(name), *_)):
                 flows[here, name] |= _inside(self._paths(body, items), _ITEM)
-            case n.Method(target, "set" | "put", (_, value)):
+            case n.Method(target, "set", (_, value)):
                 if slot := self._graph.resolution.slot(body, target):
                     paths = self._paths(body, value)
                     flows[target] |= paths

@@ -69,7 +69,7 @@ _DRAWS = 50
 """The random candidates for a type with constraints, enough to reach both of its bounds."""
 
 _PARSERS = {**dict.fromkeys(("to_int", "to_float", "decimal"), NUMERALS), "parse_time": INSTANTS}
-_KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
+_KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract"})
 _INSTANCES = builtins_with(Effect.STATE)
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})

@@ -25,7 +25,7 @@ from ...resolve.annotations.slot_annotations import slot_annotations
 from ..model.input_values import IDS
 from ..model.program_state import ModelWorld, State
 
-_ORDERING = builtins_marked("orders") | {"keys", "values", "entries", "items", "char_at"}
+_ORDERING = builtins_marked("orders") | {"keys", "values", "list", "items", "char_at"}
 """Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")
 _OF_THE_RUNTIME = frozenset(

@@ -59,8 +59,6 @@ type_of(value: Any) -> String
     -     --C-- --- borrows
 is_type(value: Any, name: as String) -> Bool
     -     --C-- --- min_args=0
-is_a(value: Any, name: as String) -> Bool
-    -     --C-- --- min_args=0
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
     -     -IC-- --- late validates
 print(value: Any…) -> Unit
@@ -81,8 +79,6 @@ sqrt(number: Int | Float [Decimal]) -> Float
     -     -IC-- --- native
 log(number: Int | Float [Decimal]) -> Float
     -     -IC-- --- native
-ln(number: Int | Float [Decimal]) -> Float
-    -     -IC-- ---
 log10(number: Int | Float [Decimal]) -> Float
     -     -IC-- ---
 exp(number: Int | Float [Decimal]) -> Float
@@ -224,8 +220,6 @@ enumerate(items: List) -> List
 distinct(items: List) -> List
 distinct(rows: List, field: as String) -> List
     some* EIC-- ---
-top(items: List, most: Int) -> List
-    some  -IC-- --- min_args=0 returns=Any orders
 bottom(items: List, most: Int) -> List
     some  -IC-- --- min_args=0 returns=Any orders
 take(items: List, most: Int) -> List
@@ -352,8 +346,6 @@ to_uuid(text: String) -> UUID?
 [text in bulk]
 word_count(texts: maybe String | List<String | Map>) -> Map
     -     --C-- --- rare min_args=0
-par_word_count(texts: maybe List<String | Map>) -> Map
-    -     --C-- --- min_args=0
 
 [responses]
 response(status: Int, body: as Data?, header: as String…, value: as Text | List?…) -> Response
@@ -399,10 +391,6 @@ render_each(rows: maybe List<Map | String>, template: maybe String) -> String
     -     --C-- --- min_args=0 joins
 load_template(path: maybe String, key: as Text…, value: as Data…) -> String
     -     ----- --- READ_FILE rare min_args=0
-load(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     ----- --- READ_FILE rare min_args=0
-include(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     ----- --- READ_FILE rare min_args=0
 
 [randomness]
 random() -> Float
@@ -429,8 +417,6 @@ write_file(path: String, content: as Data) -> Bool
 write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
     -     ----- --- WRITE_FILE min_args=0 returns=Any sends serializes
 read_files(folder: maybe String, most: maybe Int) -> List
-    -     ----- --- READ_FILE min_args=0
-par_read_files(folder: maybe String, most: maybe Int) -> List
     -     ----- --- READ_FILE min_args=0
 
 [state machines]

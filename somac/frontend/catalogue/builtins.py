@@ -363,7 +363,7 @@ _SUGGESTIONS = """
     reverse range random abs round floor ceil min max clamp pow sqrt contains starts_with ends_with
     replace split trim join uppercase lowercase substring index_of concat type_of now now_ms
     http_get http_post html response redirect next_id transition get_status valid_transitions
-    is_type top bottom agg group_by distinct describe flatten zip sum_by avg_by min_by max_by
+    is_type take bottom agg group_by distinct describe flatten zip sum_by avg_by min_by max_by
     count_by escape_html find any all count sse link ws_connect ws_send subscribe keys values sort
     sleep nth read_file write_file read_csv"""
 

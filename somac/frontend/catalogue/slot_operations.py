@@ -9,8 +9,7 @@ from typing import NamedTuple
 class SlotOperation(NamedTuple):
     """An operation `slot.NAME(…)`.
 
-    `name` is the runtime's canonical name among the aliases. `missing` is the error message for a
-    call with fewer than `arguments` arguments.
+    `missing` is the error message for a call with fewer than `arguments` arguments.
     """
 
     name: str
@@ -20,26 +19,19 @@ class SlotOperation(NamedTuple):
     missing: str = ""
 
 
-_GET = SlotOperation("get", 1, missing="get() requires a key argument")
-_SET = SlotOperation("set", 2, True, "Unit", "set() requires key and value arguments")
-_DELETE = SlotOperation("delete", 1, True, "Bool", "delete() requires a key argument")
-_HAS = SlotOperation("has", 1, False, "Bool", "has() requires a key argument")
-_APPEND = SlotOperation("append", 1, True, "Unit", "append() requires a value argument")
-_LEN = SlotOperation("len", result="Nat")
-_LIST = SlotOperation("list", result="List")
-
-OPERATIONS: dict[str, SlotOperation] = {
-    **dict.fromkeys(("len", "size", "count"), _LEN),
-    "keys": SlotOperation("keys", result="List"),
-    "values": SlotOperation("values", result="List"),
-    **dict.fromkeys(("list", "all", "entries"), _LIST),
-    "get": _GET,
-    **dict.fromkeys(("delete", "remove"), _DELETE),
-    **dict.fromkeys(("has", "contains"), _HAS),
-    **dict.fromkeys(("append", "push"), _APPEND),
-    **dict.fromkeys(("set", "put"), _SET),
-    "backend": SlotOperation("backend", result="String"),
-}
+_OPERATIONS = (
+    SlotOperation("len", result="Nat"),
+    SlotOperation("keys", result="List"),
+    SlotOperation("values", result="List"),
+    SlotOperation("list", result="List"),
+    SlotOperation("get", 1, missing="get() requires a key argument"),
+    SlotOperation("delete", 1, True, "Bool", "delete() requires a key argument"),
+    SlotOperation("has", 1, False, "Bool", "has() requires a key argument"),
+    SlotOperation("append", 1, True, "Unit", "append() requires a value argument"),
+    SlotOperation("set", 2, True, "Unit", "set() requires key and value arguments"),
+    SlotOperation("backend", result="String"),
+)
+OPERATIONS = {operation.name: operation for operation in _OPERATIONS}
 WRITES = frozenset(name for name, operation in OPERATIONS.items() if operation.writes)
 
 
@@ -72,11 +64,6 @@ LIST_SLOT = SlotKind(
 def slot_kind(type_name: str) -> SlotKind:
     """Return the kind of a slot whose declared type has this name."""
     return LIST_SLOT if type_name in ("List", "Log") else MAP_SLOT
-
-
-def canonical_name(written: str) -> str:
-    """Return the operation that an alias such as `put` stands for, or else the name itself."""
-    return OPERATIONS[written].name if written in OPERATIONS else written
 
 
 HIDDEN_FIELDS = frozenset({"keys", "values", "length", "len", "size"})

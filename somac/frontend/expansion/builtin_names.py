@@ -18,7 +18,7 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
     """Return whether a call without a lambda goes to a handler of the same name, if any."""
     if builtin.rare:
         return builtin.name not in _contested_names(program)
-    return bool(builtin.late or builtin.lambda_only)
+    return builtin.late or builtin.lambda_only
 
 
 @per_program
@@ -33,7 +33,7 @@ def _contested_names(program: Program) -> set[str]:
         for cell in program.all_cells
         for section in cell.sections
         for name, count in _calls(section)
-        if name in names and not _fits_handler(program, cell, section, name, count)
+        if name in names and not fits_handler(program, cell, section, name, count)
     }
 
 
@@ -47,7 +47,7 @@ def _calls(section: n.Node) -> Iterator[tuple[str, int]]:
             yield node.name, len(node.args) + (id(node) in piped)
 
 
-def _fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, count: int) -> bool:
+def fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, count: int) -> bool:
     """Return whether a call fits another handler of its cell, or in a test one of any cell."""
     if isinstance(section, n.Const):  # it can call only builtins
         return False

@@ -15,6 +15,7 @@ from ..syntax.pipes import pipe_as_call
 from ..syntax.regex_patterns import with_literal_pattern
 from ..syntax.shorthands import list_with_spread
 from .builtin_names import yields_to_handlers
+from .preferred_names import as_preferred_builtin
 
 _SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
 _NOT_CONSTANT = n.Lambda | n.Block | n.Match | n.Try | n.Propagate | n.NamedArgument
@@ -154,7 +155,7 @@ class ConstantScope:
         """Return a node of a constant or a default, or the value that it names."""
         node = list_with_spread(node)
         if isinstance(node, n.Call):
-            return with_literal_pattern(node)
+            return with_literal_pattern(as_preferred_builtin(node))
         return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)
 
     def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
@@ -182,7 +183,7 @@ def constant_problem(node: n.Node, program: Program) -> str | None:
     builtin = BUILTINS.get(node.name)
     if builtin is None or builtin.effects:
         return f"calls '{node.name}', which is not a pure builtin"
-    if yields_to_handlers(program, builtin) and node.name in program.handlers:
+    if yields_to_handlers(program, builtin) and node.spelling in program.handlers:
         return f"calls '{node.name}', which is a handler"
     return None
 

@@ -17,7 +17,7 @@ from typing import TypeAlias
 from somart.core.values.scalars import PRIMITIVES
 
 from .. import nodes as n
-from ..ast_walk import bound_names, rewrite, walk
+from ..ast_walk import bound_names, rewrite, variable_starts, walk
 from ..catalogue.builtins import (
     BUILTINS,
     EVAL_HANDLER,
@@ -26,7 +26,8 @@ from ..catalogue.builtins import (
     Effect,
     builtins_with,
 )
-from ..catalogue.slot_operations import LIST_SLOT, canonical_name, slot_kind
+from ..catalogue.slot_operations import LIST_SLOT, slot_kind
+from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
 from ..declarations.backfills import slot_types
 from ..declarations.route_paths import with_full_paths
 from ..diagnostics import Diagnostic
@@ -35,6 +36,7 @@ from ..expansion.constant_defaults import as_argument, with_folded_default
 from ..expansion.constants import Constants, ConstantScope
 from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..expansion.named_arguments import InvalidArguments, in_position, named_arguments
+from ..expansion.preferred_names import as_preferred_builtin, with_preferred_names
 from ..expansion.request_arguments import omits_request
 from ..expansion.time_formats import TAKE_TIME_FORMAT, with_default_zone
 from ..expansion.value_names import value_names
@@ -97,13 +99,10 @@ class _CellRewriter:
         self.report = constants.constants.report
 
     def section(self, section: n.Section) -> n.Section:
+        section = with_preferred_names(self.program, self.cell, section)
         nodes = list(walk(section))
-        self.variables = {}
         binders = list(filter(bound_names, nodes))
-        for node in binders:
-            for name in bound_names(node):
-                start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
-                self.variables[name] = min(start, self.variables.get(name, start))
+        self.variables = variable_starts(binders)
         self.native = isinstance(section, n.Handler) and "native" in section.annotations
         is_eval = isinstance(section, n.Handler) and section.name == EVAL_HANDLER
         self.is_test = is_eval or isinstance(section, n.Test)
@@ -245,7 +244,7 @@ class _CellRewriter:
             isinstance(use, n.Method)
             and isinstance(use.target, n.Name)
             and bare_name(use.target.name) == slot.name
-            and canonical_name(use.name) == "set"
+            and SLOT_SYNONYMS.get(use.name, use.name) == "set"
             for cell in self.program.cells
             for use in walk(cell)
         )
@@ -307,15 +306,20 @@ class _CellRewriter:
             case _:
                 return node
         variant = self.program.variants.get(name)
+        handler = self._handler(name)
         if variant is not None:
             count = len(variant.decl.types)
-        elif handler := self._handler(name):
+        elif handler:
             count = max(handler.least, passed)
         else:
-            count = max(BUILTINS[name].min_args, passed) if name in BUILTINS else 0
+            builtin = BUILTINS.get(BUILTIN_SYNONYMS.get(name, name))
+            count = max(builtin.min_args, passed) if builtin else 0
         if not count:
             return node
-        return rewrite(shorthands.function_value(name, count, node.span), self._shorthand)
+        function = shorthands.function_value(name, count, node.span)
+        if not handler:
+            function = rewrite(function, as_preferred_builtin)
+        return rewrite(function, self._shorthand)
 
     def _type_argument(self, call: n.Call, given: list[n.Expr]) -> list[n.Expr]:
         """Return the second argument of a builtin that can read typed values, if it has one."""

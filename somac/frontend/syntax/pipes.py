@@ -28,5 +28,5 @@ def as_written(node: n.Expr) -> n.Expr:
     if not (isinstance(node, n.Call) and node.piped):
         return node
     call = replace(node, args=node.args[1:], piped=False, stage=None, span=node.site)
-    stage = n.Name(node.name, span=node.site) if node.bare else call
+    stage = n.Name(node.spelling, span=node.site) if node.bare else call
     return n.Pipe(node.args[0], stage, span=node.span)

@@ -132,12 +132,12 @@ class ExpressionPrinter:
         trailers: list[str] = []
         while True:
             match expr:
-                case n.Field(target, name):
-                    trailers.append(f".{name}")
+                case n.Field(target):
+                    trailers.append(f".{expr.spelling}")
                 case n.Method(target, n.INDEX, args):
                     trailers.append(f"[{self.args(args)}]")
-                case n.Method(target, name, args):
-                    trailers.append(f".{name}({self.args(args)})")
+                case n.Method(target, _, args):
+                    trailers.append(f".{expr.spelling}({self.args(args)})")
                 case n.Propagate(target):
                     trailers.append("?")
                     if isinstance(target, n.Propagate):
@@ -162,8 +162,8 @@ class ExpressionPrinter:
                 return f"{slot}.{operation}({self.args((*operands,))})"
             case n.Call(SETTING.name, (n.Str(name), _)):
                 return name
-            case n.Call(name, args):
-                return f"{name}({self.args(args)}){self._options(expr.audience)}"
+            case n.Call(_, args):
+                return f"{expr.spelling}({self.args(args)}){self._options(expr.audience)}"
             case n.Str():
                 return string_text(expr)
             case n.Int(value):

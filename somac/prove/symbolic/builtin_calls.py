@@ -282,7 +282,7 @@ class Builtins:
                 self._run.may_fail(TRUE)
                 matches = self._between(v.of_int(t.ZERO), v.of_int(t.add(size, t.ONE)))
                 return self._part_of(items, matches.number)
-            case "take" | "top" | "bottom" | "drop", [wanted]:
+            case "take" | "bottom" | "drop", [wanted]:
                 count = wanted.only(INT).number
                 taken = t.ite(t.lt(size, count), size, count)
                 retained = t.sub(size, taken) if name == "drop" else taken
@@ -402,7 +402,7 @@ class Builtins:
 _TO_INT = {"round": "half_up", "floor": "floor", "ceil": "ceil", "to_int": "down"}
 _PLAIN_NUMBER = r"-?[0-9]{1,30}(\.[0-9]{1,30})?"
 _STORING = frozenset({"list", "push", "with"})
-_COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
+_COUNTED = frozenset({"nth", "take", "bottom", "drop"})
 """The builtins that take a List and an Int."""
 
 

@@ -255,7 +255,7 @@ class FallibleInterpreter(Interpreter):
         found = self._resolution.slot(self.frame.body, node.target)
         if found is None or not node.args:
             return
-        slot, is_appended = found[1], node.name in ("append", "push")
+        slot, is_appended = found[1], node.name == "append"
         if slot.type.args[1:] and not is_appended and slot.type.args[0] != n.TypeRef(v.STRING):
             self._require_type(slot.type.args[0], node.args[0])
         if (is_appended or node.args[1:]) and (declared := row_type(slot)):

@@ -15,7 +15,7 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.slot_operations import OPERATIONS, WRITES
+from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.declarations.foreign_keys import cascades_from
 from ...frontend.program import Program, per_program, sections
 from .bodies import Body
@@ -172,7 +172,7 @@ class CallGraph:
         """Yield the invariants that a write to a slot checks, also where it cascades."""
         if (found := self.resolution.slot(body, write.target)) is None:
             return
-        is_deletion = OPERATIONS[write.name].name == "delete"
+        is_deletion = write.name == "delete"
         cascades = cascades_from(self.program, found[1]) if is_deletion else ()
         for cell, written in (found, *((one.cell, one.slot) for one in cascades)):
             for memory in sections(cell, n.Memory):

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Effect
-from ...frontend.catalogue.slot_operations import WRITES, canonical_name
+from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.declarations.foreign_keys import cascades_from
 from ...frontend.program import Program, per_program
 from .bodies import Body, handler_body
@@ -176,7 +176,7 @@ class ProgramEffects:
                     return Operation(body, node, Effect.READ_SLOT, "values", (), slot)
             case n.Field() | n.Method() if slot := self.resolution.slot(body, node.target):
                 effects = Effect.WRITE_SLOT if node.name in WRITES else Effect.READ_SLOT
-                name = canonical_name(node.name)
+                name = node.name
                 args = node.args if isinstance(node, n.Method) else ()
                 return Operation(body, node, effects, name, args, slot)
             case n.Call():

@@ -218,6 +218,8 @@ class Resolution:
         continues among the handlers.
         """
         name, args = call.name, call.args
+        if call.synonym:  # loading has found that it means the builtin
+            return BuiltinCall(BUILTINS[name])
         info = self.program.variants.get(name)
         if info is not None and info.decl.shape == "tuple" and not call.piped:
             return VariantCall(info)
@@ -256,7 +258,7 @@ class Resolution:
         """Return the builtin that a call resolves to, if any.
 
         The name is left to handlers if there are too few arguments, or if the builtin needs a
-        lambda and gets none. Unsupported, late and rare builtins leave their names to handlers.
+        lambda and gets none. Late and rare builtins leave their names to handlers.
         """
         if form := further_form(name, len(args)):
             return form
@@ -386,7 +388,9 @@ class _BodyEnvironment(Frozen):
 
     def calls_variable(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)
-        if _is_late(target):  # `let last = last(xs)` does not shadow `last(ys)`.
+        if (
+            _is_late(target) and not call.synonym
+        ):  # `let last = last(xs)` does not shadow `last(ys)`.
             if call.args == (n.Name(call.name),):  # `date(date)` converts the variable
                 return False
             nodes = self.resolution.written(self.body.root)

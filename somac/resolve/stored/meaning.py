@@ -5,6 +5,7 @@ They are stored with the data, so a later compiler must give the same ones.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from hashlib import sha256
 
 from somart.core.model.migration_spec import unmarked
@@ -99,6 +100,8 @@ class NormalForm:
 
     def _of(self, node: object) -> object:
         match node:
+            case n.Field() | n.Method() if node.synonym:
+                return self._of(replace(node, name=node.synonym, synonym=""))
             case tuple():
                 return [self._of(one) for one in node]
             case n.Call():
@@ -145,7 +148,7 @@ class NormalForm:
             for at in range(name == "with", len(args), 2):
                 if (key := literal_string(args[at])) is not None:
                     found[at] = self._key(key)
-        return name, found
+        return node.spelling, found
 
     def _key(self, name: str) -> str:
         return stored_name(self._written[name]) if name in self._written else name
@@ -180,6 +183,6 @@ class _ConditionForm(NormalForm):
                 return "slot", stored_names(self._program).of(*slot)
             return "slot", stored_name(slot[1])
         if isinstance(node, n.Field):
-            names = _stored_field_names(self._program).get(node.name, set())
-            return ".", self._of(node.target), min(names) if len(names) == 1 else node.name
+            names = _stored_field_names(self._program).get(node.spelling, set())
+            return ".", self._of(node.target), min(names) if len(names) == 1 else node.spelling
         return super()._of(node)

@@ -201,5 +201,5 @@ _BUILTINS: dict[str, Callable[[Call], Type | None]] = {
     "regex_find": lambda call: t.list_of(t.STRING).optional(Absence.UNCHECKED),
     "regex_find_all": lambda call: t.list_of(t.STRING),
     **dict.fromkeys(("inner_join", "left_join", "join"), _joined_rows),
-    **dict.fromkeys(("word_count", "par_word_count"), lambda call: t.map_of(t.INT)),
+    "word_count": lambda call: t.map_of(t.INT),
 }

@@ -13,7 +13,6 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.slot_operations import canonical_name
 from ...frontend.expansion.type_forms import type_variables
 from ...frontend.program import sections
 from ...resolve.code.bodies import Body
@@ -155,7 +154,7 @@ def _slot_write(context: BodyContext, node: n.Node) -> tuple[n.Slot, n.Expr | No
     if isinstance(node, n.Binary) and node.op == "??":
         lookup = slot_lookup(context, node.left)
         return lookup and (*lookup, node.right)
-    if isinstance(node, n.Method) and node.args and canonical_name(node.name) in ("set", "append"):
+    if isinstance(node, n.Method) and node.args and node.name in ("set", "append"):
         slot = context.resolution.slot(context.body, node.target)
         return slot and (slot[1], node.args[0] if node.args[1:] else None, node.args[-1])
     return None

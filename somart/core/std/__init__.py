@@ -73,7 +73,6 @@ from .containers.lists import (
     reverse,
     sort,
     take,
-    top,
 )
 from .containers.lists import enumerate_ as enumerate
 from .containers.lists import list_ as list
@@ -220,7 +219,7 @@ from .texts.strings import (
 from .texts.strings import len_ as len
 from .texts.text_format import format_number, normalize
 from .texts.url_encoding import url_decode, url_encode
-from .texts.word_count import par_word_count, word_count
+from .texts.word_count import word_count
 from .times.clock import format_date, now, now_ms, sleep, today
 from .times.dates import (
     add_days,
@@ -245,19 +244,16 @@ from .web.tokens import issue_token
 from .workflow_runs import hand_over
 
 # Aliases.
-is_a = is_type
-ln = log
-load = include = load_template
-par_read_files = read_files
 
 # Index expressions are stored text, so they can reach only these pure functions.
 _IN_INDEXES = """
     to_string to_int to_float decimal abs round round_places floor ceil sqrt min max clamp idiv
-    sum pow log ln log10 exp band bor bxor bnot shl shr bit_test bit_set bit_clr bit_len gcd
+    sum pow log log10 exp band bor bxor bnot shl shr bit_test bit_set bit_clr bit_len gcd
     sqrt_int len concat split replace contains starts_with ends_with lowercase uppercase trim
     index_of substring join regex_test regex_find regex_find_all regex_split regex_replace
-    regex_count regex_match format_number normalize push nth reverse sort flatten distinct top
+    regex_count regex_match format_number normalize push nth reverse sort flatten distinct
     bottom take drop slice first last format_date format_time date datetime date_parts add_days
     add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
     url_encode url_decode collation_key pad_start pad_end"""
 index_expressions.FUNCTIONS.update((name, globals()[name]) for name in _IN_INDEXES.split())
+index_expressions.FUNCTIONS.update(ln=log, top=take)  # in indexes that 0.8 has stored

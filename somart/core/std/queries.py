@@ -312,9 +312,6 @@ class LazyQuery:
         most = as_int(count, name)
         return self if most < 0 else self._then(TakeStage(most))
 
-    def top(self, count: Value) -> LazyQuery:
-        return self.take(count, "top")
-
     def bottom(self, count: Value) -> LazyQuery:
         return self.reverse().take(count, "bottom")._finally(lists.reverse)
 

@@ -158,19 +158,13 @@ def _in_order(value: Value) -> Value:
     return list(map(_in_order, value)) if type(value) is list else value
 
 
-def top(*args: Value) -> Value:
-    """Return the first n items, or all of them if n is negative."""
-    require_args(args, 2, "top expects (list, n)")
-    return _first_items("top", args[0], args[1])
-
-
 def _first_items(name: str, v: Value, count: Value) -> Value:
     xs, n = list_argument(name, v), as_int(count, name)
     return None if v is None else xs[: n if n >= 0 else None]
 
 
 def take(*args: Value) -> Value:
-    """Return the first n items, like `top`, under the more familiar name."""
+    """Return the first n items, or all if n is negative."""
     require_args(args, 2, "take expects (list, n)")
     return _first_items("take", args[0], args[1])
 

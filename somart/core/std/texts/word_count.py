@@ -36,11 +36,3 @@ def word_count(*args: Value) -> dict[str, Value]:
     if not args or type(args[0]) is not list:
         raise wrong
     return _count(_strings(args[0], wrong))
-
-
-def par_word_count(*args: Value) -> dict[str, Value]:
-    """Count words like `word_count`, but accept only a List."""
-    wrong = type_error("par_word_count(list)")
-    if not args or type(args[0]) is not list:
-        raise wrong
-    return _count(_strings(args[0], wrong))

@@ -14,7 +14,8 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.catalogue.operators import COMPARISONS
-from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.catalogue.synonyms import WITHOUT_WARNING
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.source import Source
 from ...frontend.syntax.lexer import scan
@@ -32,7 +33,6 @@ from .findings import BuiltinUse, builtin_uses, insert, trap
 
 DEPRECATED = "A438"
 _PATH = re.compile(r"[\w.]+")
-_SLOT_ALIASES = ("size", "count", "put", "remove", "contains", "all")
 _SIZES = {
     "List": ("len", "length"),
     "String": ("len", "length"),
@@ -44,26 +44,36 @@ class _NoEquivalent(Exception):
     """The preferred spelling cannot express this call, which is therefore not deprecated."""
 
 
-def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
+def check_deprecations(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
     for body in context.bodies:
         if body.native:
             continue
         for use in builtin_uses(context, body):
-            if use.name in _BUILTINS and use.node.site.text.endswith(")"):
-                if hidden_handler(use):
-                    continue  # a rewrite would silence that error, and keep the wrong function
-                preferred, rewrite = _BUILTINS[use.name]
-                try:
-                    edit = rewrite(use)
-                except _NoEquivalent:
-                    continue
-                yield _deprecated(f"{use.name}(…)", preferred, use.node, *filter(None, [edit]))
+            if use.node.site.text.endswith(")"):
+                yield from _builtin(use)
         for node in context.resolution.nodes(body):
             if isinstance(node, n.Field | n.Method):
                 yield from _member(context, body, node)
             elif isinstance(node, n.Require | n.Ensure | n.Emit):
                 yield from _statement(node)
+
+
+def _builtin(use: BuiltinUse) -> Iterator[Diagnostic]:
+    rewrite: Callable[[BuiltinUse], Edit | None]
+    if use.node.synonym and use.node.synonym not in WITHOUT_WARNING:
+        preferred, rewrite = use.name, _renamed
+    elif use.name in _BUILTINS:
+        preferred, rewrite = _BUILTINS[use.name]
+    else:
+        return
+    if hidden_handler(use):
+        return  # a rewrite would silence that error, and keep the wrong function
+    try:
+        edit = rewrite(use)
+    except _NoEquivalent:
+        return
+    yield _deprecated(f"{use.node.spelling}(…)", preferred, use.node, *filter(None, [edit]))
 
 
 def _deprecated(old: str, preferred: str, node: n.Node, *edits: Edit) -> Diagnostic:
@@ -72,13 +82,13 @@ def _deprecated(old: str, preferred: str, node: n.Node, *edits: Edit) -> Diagnos
 
 
 def _member(context: CheckContext, body: Body, node: n.Field | n.Method) -> Iterator[Diagnostic]:
-    span, name = node.span, node.name
+    span, name = node.span, node.spelling
     at = span.source.text.find(f".{name}", node.target.span.end, span.end)
     if at < 0:
         return
     if context.resolution.slot(body, node.target):
-        if name in _SLOT_ALIASES:
-            new = f".{OPERATIONS[name].name}"
+        if node.synonym and name not in WITHOUT_WARNING:
+            new = f".{node.name}"
             yield _deprecated(f".{name}", new, node, Edit(at, at + 1 + len(name), new))
     elif _is_size(context, node) and "?." not in span.text:
         edits = insert(span.start, "len("), Edit(at, span.end, ")")
@@ -178,8 +188,8 @@ def _is(found: Type, *kinds: str) -> bool:
     return not found.absence and all(one.kind in kinds for one in found.options)
 
 
-def _renamed(name: str) -> tuple[str, Callable[[BuiltinUse], Edit | None]]:
-    return name, lambda use: _call(use, name, *_arguments(use)[1:])
+def _renamed(use: BuiltinUse) -> Edit | None:
+    return _call(use, use.name, *_arguments(use)[1:])
 
 
 def _record(use: BuiltinUse) -> Edit | None:
@@ -337,11 +347,5 @@ _BUILTINS: dict[str, tuple[str, Callable[[BuiltinUse], Edit | None]]] = {
     "count_by": ("count(row => …)", _by_field),
     "now": ("idiv(now_ms(), 1000)", _now),
     "format_date": ("format_time", _format_date),
-    "top": _renamed("take"),
-    "ln": _renamed("log"),
-    "load": _renamed("load_template"),
-    "include": _renamed("load_template"),
-    "par_read_files": _renamed("read_files"),
-    "par_word_count": _renamed("word_count"),
 }
 """The preferred spelling of each deprecated builtin, and its rewrite."""

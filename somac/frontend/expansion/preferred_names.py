@@ -1,0 +1,54 @@
+"""Replaces the synonyms of `catalogue/synonyms.py` by their preferred names."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TypeVar
+
+from .. import nodes as n
+from ..ast_walk import rewrite, variable_starts, walk
+from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
+from ..program import Program, slots_of
+from .builtin_names import fits_handler
+
+N = TypeVar("N", bound=n.Node)
+
+
+def with_preferred_names(program: Program, cell: n.Cell, section: N) -> N:
+    """Return a section of `cell` without synonyms. A call that fits a handler is the handler's."""
+    nodes = list(walk(section))
+    names = {node.name for node in nodes if isinstance(node, n.Call | n.Name | n.Field | n.Method)}
+    is_native = isinstance(section, n.Handler) and "native" in section.annotations
+    if is_native or names.isdisjoint((*BUILTIN_SYNONYMS, *SLOT_SYNONYMS)):
+        return section
+    stages = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
+    variables = variable_starts(nodes)
+
+    def is_builtin(name: str, count: int) -> bool:
+        return name in BUILTIN_SYNONYMS and not fits_handler(program, cell, section, name, count)
+
+    def is_slot(owner: n.Name) -> bool:
+        is_variable = variables.get(owner.name, owner.span.end) <= owner.span.start
+        is_declared = owner.name in slots_of(cell) or program.slots_for(cell, owner.name)
+        return bool(is_declared) and not is_variable
+
+    def replaced(node: n.Node) -> n.Node:
+        match node:
+            case n.Field(n.Name() as owner, name) | n.Method(n.Name() as owner, name):
+                if name in SLOT_SYNONYMS and is_slot(owner):
+                    return replace(node, name=SLOT_SYNONYMS[name], synonym=name)
+            case n.Pipe(_, n.Name(name) as stage) if is_builtin(name, 1):
+                call = n.Call(name, (), bare=True, span=stage.span)
+                return replace(node, right=as_preferred_builtin(call))
+            case n.Call(name, args) if is_builtin(name, len(args) + (node.span in stages)):
+                return as_preferred_builtin(node)
+        return node
+
+    return rewrite(section, replaced, nodes)
+
+
+def as_preferred_builtin(node: N) -> N:
+    """Return a call of a builtin's synonym with the preferred name, and other nodes unchanged."""
+    if isinstance(node, n.Call) and node.name in BUILTIN_SYNONYMS:
+        return replace(node, name=BUILTIN_SYNONYMS[node.name], synonym=node.name)
+    return node
