@@ -166,7 +166,7 @@ def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilati
     from ...codegen import generate, modules_of
     from ...codegen.python.templates import cache_templates_in
     from ...codegen.reuse.cell_cache import CellCache
-    from ...reports.describe import promise_texts
+    from ...reports.promises import promise_texts
     from .program_store import Compilation, CompiledProgram
 
     cache_templates_in(TemplateCache())

@@ -43,16 +43,18 @@ def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
     app = world.app
     names: dict[str, str] = {}
     for cell in app.cells.values():
+        # Without `scale`, shared memory outlives a process only on PostgreSQL.
+        has_replicas = cell.soma_scale is not None
         volatile_slots = [
             slot.name
             for slot in cell.soma_slots.values()
-            if not (slot.shared or rules_of(slot.props).persistent)
+            if not ((slot.shared and has_replicas) or rules_of(slot.props).persistent)
         ]
         names |= {f"{cell.soma_path}.{name}": name for name in volatile_slots}
         for machine in cell.soma_machines.values():
-            if not (machine.shared or app.persistent):
+            if not ((machine.shared and has_replicas) or app.persistent):
                 names[f"{cell.soma_path}.#machine.{machine.name}"] = machine.name
-        if not (app.is_persistent(cell) or cell.soma_scale):
+        if not (app.is_persistent(cell) or has_replicas):
             names[f"{cell.soma_path}.#next_id"] = ""
     return {
         table: name

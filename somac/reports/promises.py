@@ -1,4 +1,4 @@
-"""The output of `soma describe` (a program's outline) and `soma props` (slot properties)."""
+"""The promises of a cell as text, which a compiled program keeps for display."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ def promise_texts(cell: n.Cell) -> list[str]:
     """Return the promises in a cell's faces as written, without quotes."""
     declared = [d for face in sections(cell, n.Face) for d in face.declarations]
     values = [d.value for d in declared if isinstance(d, n.Promise)]
-    return [value.value if isinstance(value, n.Str) else source_text(value) for value in values]
+    return [value.value if isinstance(value, n.Str) else _source_text(value) for value in values]
 
 
-def source_text(node: n.Node) -> str:
+def _source_text(node: n.Node) -> str:
     """Return the source text of a node, collapsed to one line."""
     written = node.span.source.text[node.span.start : node.span.end]
     return " ".join(written.split())
