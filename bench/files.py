@@ -88,7 +88,7 @@ def main(backend: str, megabytes: int) -> None:
         url = (
             stack.enter_context(PostgresServer()).create_database() if backend == "postgres" else ""
         )
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
         (folder / "app.cell").write_text((STRONG if backend == "raft" else "") + PROGRAM)
         command = [
             sys.executable,

@@ -117,7 +117,7 @@ def stream(folder: Path, url: str, rows: int) -> str:
 def main(rows: int) -> None:
     with tempfile.TemporaryDirectory() as name, PostgresServer() as server:
         folder, url = Path(name), server.create_database()
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
         with (folder / "users.csv").open("w") as file:
             file.write("id,email,team,age\n")
             file.writelines(f"{n},user{n}@example.com,{n % TEAMS},{n % 90}\n" for n in range(rows))

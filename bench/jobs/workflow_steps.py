@@ -45,7 +45,7 @@ def main():
     if options.jobs % options.clients:
         parser.error("--runs must be a multiple of --clients")
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "soma.toml").write_text('[package]\nname = "chain"\nedition = "2028"\n')
+        Path(folder, "soma.toml").write_text('[package]\nname = "chain"\n')
         target = Soma("soma-1-pg", Path(folder), options)
         try:
             target.start()

@@ -25,7 +25,7 @@ from tests.support.paths import ROOT, TESTS
 from tests.support.ports import free_port
 
 FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-MANIFEST = '[package]\nname = "shop"\nedition = "2028"\n'
+MANIFEST = '[package]\nname = "shop"\n'
 COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")

@@ -68,7 +68,7 @@ def table(heading: str) -> list[list[str]]:
 
 
 def diagnostics(declarations: str, folder: Path) -> list[Diagnostic]:
-    loaded = load_text(CONTEXT + declarations, str(folder / "page.cell"), edition="2028")
+    loaded = load_text(CONTEXT + declarations, str(folder / "page.cell"))
     manifest, _ = parse_manifest("", folder / "soma.toml", "page")
     return [*loaded.diagnostics, *(check(loaded.program, manifest) if loaded.program else ())]
 

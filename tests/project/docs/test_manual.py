@@ -66,7 +66,7 @@ def test_a_topic_has_a_section(topic: str) -> None:
 
 def problems(text: str, folder: Path) -> list[str]:
     """Return the errors and deprecations of a program under edition 2028."""
-    loaded = load_text(text, str(folder / "page.cell"), edition="2028")
+    loaded = load_text(text, str(folder / "page.cell"))
     settings = '[auth.jwt]\nsecret = "env:S"\n[auth.login.corp]\nissuer = "i"\nclient_id = "c"'
     settings += '\n[webhooks.stripe]\nsecret = "env:S"'
     manifest, _ = parse_manifest(settings, folder / "soma.toml", "page")

@@ -11,7 +11,6 @@ import trio
 
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.http.access.idempotency import IdempotencyStore
 from somart.core.http.auth.credentials import credentials_of
@@ -42,10 +41,9 @@ class Served:
         environment: Mapping[str, str] | None = None,
         cors: tuple[str, ...] = (),
         data: Path | None = None,
-        edition: str | None = LATEST,
         path: str = "app.cell",
     ) -> None:
-        self.spec = compile_text(text, path=path, edition=edition, manifest=manifest or Manifest())
+        self.spec = compile_text(text, path=path, manifest=manifest or Manifest())
         engine = StandaloneEngine(data)
         self.answers = IdempotencyStore(self.spec, engine)
         self.app = App(self.spec, engine)

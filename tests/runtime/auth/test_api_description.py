@@ -87,7 +87,7 @@ def test_client_credentials_come_from_the_form_or_a_basic_header():
 )
 def test_invalid_prefixes_are_rejected(option, path, message):
     source = f'const ITEMS = [1]\ncell A [{option}] {{ on f() [GET "{path}"] {{ 1 }} }}'
-    loaded = load_text(source, edition="2028")
+    loaded = load_text(source)
     (error,) = loaded.diagnostics or route_errors(loaded.program)
     assert message in error.message
 

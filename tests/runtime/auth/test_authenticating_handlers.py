@@ -225,7 +225,7 @@ def test_openapi_lists_each_source(served):
 
 
 def errors_in(text):
-    diagnostics = check(load_text(text, edition="2028").program, Manifest())
+    diagnostics = check(load_text(text).program, Manifest())
     return [d.message for d in diagnostics if d.severity is Severity.ERROR and d.code != "E405"]
 
 
@@ -263,7 +263,7 @@ def test_invalid_handlers(handler, message):
 def test_the_python_client_sends_its_key_to_the_handler(signature, key):
     route = 'on me(req: Request) [GET "/me", user] { [req.user] }'
     text, module = f"cell A {{ on f{signature} {{ return {{ user: key }} }} {route} }}", {}
-    program = load_text(text, edition="2028").program
+    program = load_text(text).program
     exec(generate(program, Manifest(), runtime="somart").client.text, module)
     headers = module["Client"](key=key)._headers
     assert Served(text).ask("GET", "/me", headers=headers).json == ["ann"]

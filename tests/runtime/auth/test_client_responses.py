@@ -55,7 +55,7 @@ def site():
 
 
 def codes(text):
-    program = load_text(text, "app.cell", edition="2028").program
+    program = load_text(text, "app.cell").program
     return [diagnostic.code for diagnostic in check(program, Manifest())]
 
 
@@ -236,7 +236,7 @@ def test_a_header_parameter_reads_an_http_date():
 
 def test_a_python_handler_can_see_the_url():
     text = 'cell A { on f(req: Request) -> String [GET "/", python("json:dumps"), pure] }'
-    assert reads_request_url(load_text(text, "app.cell", edition="2028").program)
+    assert reads_request_url(load_text(text, "app.cell").program)
 
 
 @pytest.mark.parametrize("edition", [None, "2027"])

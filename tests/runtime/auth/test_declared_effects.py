@@ -84,7 +84,7 @@ def test_another_site_cannot_cause_effects_with_a_session(files, site, status):
 )
 def test_check_requires_the_annotation_exactly_where_it_has_a_meaning(old, new, code):
     def codes(text):
-        program = load_text(text, "app.cell", edition="2028").program
+        program = load_text(text, "app.cell").program
         return {diagnostic.code for diagnostic in check(program, Manifest())}
 
     assert code in codes(FILES.replace(old, new)) - codes(FILES)
@@ -102,7 +102,7 @@ def test_check_requires_the_annotation_exactly_where_it_has_a_meaning(old, new, 
     ],
 )
 def test_verify_takes_such_a_handler_for_a_writing_step(handler, tmp_path, monkeypatch, capfd):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text(f"""cell A {{
         memory {{ hits: Map<String, Int> [persistent] }}
         rule "few" for n in hits {{ n < 2 }}

@@ -11,7 +11,6 @@ from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.client import _request
-from somart.core.base.editions import LATEST
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 
@@ -230,14 +229,14 @@ def test_the_client_sends_what_routes_accept(shop):
     ],
 )
 def test_check_rejects_invalid_routes(handlers, code):
-    program = load_text(f"cell A {{ {handlers} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {handlers} }}").program
     codes = [found.code for found in check(program, Manifest()) if found.code.startswith("E4")]
     assert codes == ([code] if code else [])
 
 
 def test_a_python_handler_can_have_a_route():
     text = 'cell A { on a(x: Int) [GET "/a/{x}", python("m:f"), pure] }'
-    assert load_text(text, edition=LATEST).program.cells[0].sections[0].routes[0].path == "/a/{x}"
+    assert load_text(text).program.cells[0].sections[0].routes[0].path == "/a/{x}"
 
 
 def test_long_route_annotations_get_their_own_line():

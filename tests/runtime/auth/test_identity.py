@@ -22,7 +22,7 @@ from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served
 
 SECRET = "s" * 32
-TOML = '[package]\nname = "app"\nedition = "2028"\n[auth.jwt]\nsecret = "env:SECRET"\n'
+TOML = '[package]\nname = "app"\n[auth.jwt]\nsecret = "env:SECRET"\n'
 PROGRAM = """
 cell type Claims { tenant: String, level: Int = 1 }
 cell A {
@@ -60,7 +60,7 @@ cell A {
 @pytest.fixture
 def served():
     manifest, _ = parse_manifest(TOML, Path("soma.toml"), "app")
-    return Served(PROGRAM, manifest, {"SECRET": SECRET}, edition="2028")
+    return Served(PROGRAM, manifest, {"SECRET": SECRET})
 
 
 def login(served, name="ann"):

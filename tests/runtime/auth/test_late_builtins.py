@@ -9,12 +9,11 @@ from somac.cli.commands import invoke
 from somac.frontend.catalogue.builtins import BUILTINS
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
 from tests.runtime.auth.served_programs import Served
 
 
-def result(text: str, edition: str | None = LATEST) -> object:
+def result(text: str) -> object:
     served = Served(text, edition=edition)
     return served.app.call("A", "run")
 

@@ -117,6 +117,6 @@ def test_a_call_verifies_a_password_once(monkeypatch):
     ],
 )
 def test_a_limit_that_would_have_no_effect_is_an_error(old, new, problem):
-    program = load_text(API.replace(old, new), "app.cell", edition="2028").program
+    program = load_text(API.replace(old, new), "app.cell").program
     [message] = [d.message for d in check(program, Manifest()) if d.code == "E407"]
     assert problem in message

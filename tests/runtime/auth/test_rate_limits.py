@@ -173,7 +173,7 @@ def test_nodes_never_exceed_a_limit_and_each_strands_less_than_a_hundredth(api, 
 
 
 def test_a_test_block_uses_its_clock_and_a_setting(tmp_path, monkeypatch, capfd):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text("""
         setting MOST: Int = 1
         cell A {
@@ -212,6 +212,6 @@ def test_a_test_block_uses_its_clock_and_a_setting(tmp_path, monkeypatch, capfd)
     ],
 )
 def test_an_invalid_limit_is_an_error(handler, problem):
-    program = load_text(f"cell A {{ on {handler} {{ 1 }} }}", "app.cell", edition="2028").program
+    program = load_text(f"cell A {{ on {handler} {{ 1 }} }}", "app.cell").program
     [message] = [d.message for d in check(program, Manifest()) if d.code == "E407"]
     assert problem in message

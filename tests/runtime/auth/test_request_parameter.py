@@ -11,7 +11,6 @@ from somac.check import check
 from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
-from somart.core.base.editions import LATEST
 from somart.core.operations.access_log import ServerLog
 from tests.runtime.auth.served_programs import Served
 
@@ -159,7 +158,7 @@ def test_secrets_of_a_query_are_not_logged() -> None:
 def test_a_face_lists_only_caller_supplied_parameters() -> None:
     text = "cell A {{ face {{ signal f({}) }} on f(x: Int, req: Request) {{ x }} }}"
     for declared, right in (("x: Int", True), ("x: Int, req: Request", True), ("", False)):
-        program = load_text(text.format(declared), edition=LATEST).program
+        program = load_text(text.format(declared)).program
         assert program is not None
         assert (check(program, Manifest()) == ()) is right, declared
 

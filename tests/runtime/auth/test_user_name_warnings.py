@@ -49,5 +49,5 @@ def login(body):
 def test_names_that_can_meet_are_reported(handlers, settings, warns):
     provider = '[auth.login.corp]\nissuer = "https://a.example"\nclient_id = "a"'
     manifest = manifest_of(f"{OWN}{provider}\n{settings}")[0]
-    program = load_text(f"cell A {{ {handlers} }}", "app.cell", edition="2028").program
+    program = load_text(f"cell A {{ {handlers} }}", "app.cell").program
     assert [problem.code for problem in check(program, manifest)].count("W409") == warns

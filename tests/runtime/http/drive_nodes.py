@@ -113,9 +113,7 @@ def backend(request):
 
 @pytest.fixture
 def start(backend, request, tmp_path):
-    (tmp_path / "soma.toml").write_text(
-        '[package]\nname = "app"\nedition = "2028"\n[serve]\nmax_body = "1MiB"\n'
-    )
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[serve]\nmax_body = "1MiB"\n')
     url = request.getfixturevalue("database_url") if backend == "postgres" else None
 
     def start_node(*options, text=DRIVE):

@@ -8,7 +8,7 @@ from tests.support.commands import run_soma
 
 @pytest.fixture(autouse=True)
 def project(tmp_path, monkeypatch):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     monkeypatch.chdir(tmp_path)
 
 

@@ -56,7 +56,7 @@ PROGRAM = """cell Drive {
 @pytest.fixture
 def start(tmp_path):
     def start_node(url=None, text=PROGRAM):
-        (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
         (tmp_path / "app.cell").write_text(text)
         options = () if url else ("--data", "data")
         node = Drive(tmp_path, "node", url, *options, program=tmp_path / "app.cell")

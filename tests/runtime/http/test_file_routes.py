@@ -10,7 +10,7 @@ from somart.asgi import AsgiApp
 from somart.core.http.routes.file_response import byte_range
 from tests.support.programs import compile_text
 
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\n'
+MANIFEST = '[package]\nname = "app"\n'
 ALBUM = """cell type Upload { photos: List<File>, cover: File?, title: String }
 cell type Copy { name: String, content_type: String, content: Bytes }
 cell Album {
@@ -151,7 +151,7 @@ def test_a_range_is_clipped_or_ignored(header, expected):
 
 def test_an_asgi_server_streams_files_too(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    app = AsgiApp(compile_text(ALBUM, edition="2028"))
+    app = AsgiApp(compile_text(ALBUM))
     content = bytes(range(256)) * 36_000  # beyond `[serve] max_body`
 
     async def exchange():
@@ -208,7 +208,7 @@ def test_an_embedding_program_gets_a_large_file_back(tmp_path, monkeypatch):
     text = ALBUM.replace(
         "    on show(", "    on stored(name: String) { photos[name] }\n    on show("
     )
-    asgi = AsgiApp(compile_text(text, edition="2028"))
+    asgi = AsgiApp(compile_text(text))
     file = {"name": "a", "content_type": "a/b", "content": bytes(range(256)) * 4_000}
 
     async def exchange():

@@ -72,7 +72,7 @@ test "uses" {
 def check(tmp_path, monkeypatch, capfd):
     def run(expressions, checks):
         routes = "".join(ROUTE.format(at=at, expression=x) for at, x in enumerate(expressions))
-        (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
         (tmp_path / "sizes.py").write_text('def size(file):\n    return len(file["content"])\n')
         (tmp_path / "app.cell").write_text(
             PROGRAM.replace("ROUTES", routes).replace("CHECKS", "\n".join(checks))

@@ -14,7 +14,6 @@ import trio
 from somac.load import load_text
 from somart import App
 from somart.core.backends.sqlite.engine import wall_clock
-from somart.core.base.editions import LATEST
 from somart.core.context import trace_context
 from somart.core.jobs.timers import RUN, apply_decision, schedule_of
 from somart.core.operations.access_log import LogFile, ServerLog
@@ -90,7 +89,7 @@ def test_handler_output_and_timer_errors_name_their_source() -> None:
         on pay(id: String) { transition(id, "paid")  print("paid") }
         after 1ms in paid { 1 / 0 }
     }"""
-    program, out = load_text(source, "desk.cell", edition=LATEST).program, io.StringIO()
+    program, out = load_text(source, "desk.cell").program, io.StringIO()
     assert program is not None
     log = log_on(out, JSON)
 

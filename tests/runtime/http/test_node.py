@@ -25,7 +25,7 @@ from tests.support.commands import SOMA
 
 @pytest.mark.slow
 def test_the_banner_omits_generated_handlers(tmp_path: Path) -> None:
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (source := tmp_path / "app.cell").write_text("""cell A {
         memory { m: Map<String, Int> [persistent] }
         policy "open" for row in m { true }

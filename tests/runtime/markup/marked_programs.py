@@ -8,22 +8,21 @@ from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.http.routes.response_builder import reply
 from tests.support.programs import compile_text
 
 
-def codes(text: str, edition: str | None = LATEST) -> list[str]:
+def codes(text: str) -> list[str]:
     """Return the diagnostic codes of a program."""
-    program = load_text(text, edition=edition).program
+    program = load_text(text).program
     assert program is not None
     return [found.code for found in check(program, Manifest())]
 
 
-def app_of(text: str, folder: str | None = None, edition: str | None = LATEST) -> App:
+def app_of(text: str, folder: str | None = None) -> App:
     """Return an app for the program, on a data directory or with empty memory."""
-    spec = compile_text(text, edition=edition)
+    spec = compile_text(text)
     return App(spec, StandaloneEngine(folder))
 
 

@@ -9,7 +9,7 @@ from somart.core.jobs.dispatcher import JobDispatcher
 
 @asynccontextmanager
 async def running(backend, source):
-    async with backend.deploy(source, "2028") as version, trio.open_nursery() as nursery:
+    async with backend.deploy(source) as version, trio.open_nursery() as nursery:
         nursery.start_soon(JobDispatcher(version.app, print).run)
         with trio.fail_after(240):
             yield version.app

@@ -11,9 +11,9 @@ def loaded(text):
     slots = "docs: Map<Int, Doc> [persistent]  seats: Map<String, Int> [persistent]"
     slots += " log: List<Doc> [local]"
     source = f"cell type Doc {{ owner: String }} cell A {{ memory {{ {slots} }}\n{text} }}"
-    return load_text(source, "a.cell", edition="2028")
+    return load_text(source, "a.cell")
 
 
 def reported(source):
-    unit = load_text(source, "a.cell", edition="2028")
+    unit = load_text(source, "a.cell")
     return [item for item in unit.diagnostics or check(unit.program, Manifest()) if item.counted]

@@ -18,9 +18,9 @@ ROOMS = Path(__file__).parent / "rooms/main.cell"
 class Service(Served):
     """A program with the authentication settings of Conduit."""
 
-    def __init__(self, text, edition="2028"):
+    def __init__(self, text):
         manifest, secrets = load_manifest(str(CONDUIT))[0], {"CONDUIT_SECRET": SECRET}
-        super().__init__(text, manifest, secrets, edition=edition, path=str(CONDUIT))
+        super().__init__(text, manifest, secrets, path=str(CONDUIT))
 
     def headers(self, user):
         claims = {"iss": "conduit", "sub": user, "exp": int(time.time()) + 600}

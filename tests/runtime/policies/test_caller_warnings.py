@@ -54,7 +54,7 @@ def source(policies, body="1", marks=""):
 
 
 def program(*parts):
-    unit = load_text(source(*parts), "a.cell", edition="2028")
+    unit = load_text(source(*parts), "a.cell")
     assert not unit.diagnostics
     return unit.program
 

@@ -143,7 +143,7 @@ def test_a_listener_receives_what_it_may_read_on_its_channels_once(backend, seed
 
 def replicated(replicas):
     scale = f"scale {{ replicas: {replicas}, consistency: strong }}"
-    return compiled(PROGRAM.replace("SCALE(docs)", scale), "2028")
+    return compiled(PROGRAM.replace("SCALE(docs)", scale))
 
 
 async def check_across(sender, receiver):

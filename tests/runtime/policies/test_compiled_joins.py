@@ -167,7 +167,7 @@ async def outcomes(app, bodies):
 
 @cache
 def expected(bodies):
-    with App(compiled(naive(program(bodies)).replace("SCALE(orders)", ""), "2028")) as app:
+    with App(compiled(naive(program(bodies)).replace("SCALE(orders)", ""))) as app:
         assert not app.A.buyers.local.indexes
         return trio.run(outcomes, app, bodies)
 
@@ -187,7 +187,7 @@ async def planned(backend, bodies):
     source = program(bodies)
     if backend.name == "postgres":  # with `shard`, it would have no statements
         source = source.replace("SCALE(orders)", "SCALE()")
-    async with backend.deploy(source, "2028") as version:
+    async with backend.deploy(source) as version:
         return await outcomes(version.app, bodies)
 
 
@@ -220,10 +220,10 @@ def test_a_join_sees_own_writes_and_rows_that_a_migration_has_yet_to_convert(bac
         assert await app.invoke("A", handler, ["IS", 20], caller=SYSTEM) == wanted
 
     async def main():
-        async with backend.deploy(source, "2028") as version:
+        async with backend.deploy(source) as version:
             await version.app.invoke("A", "fill", [people, orders], caller=SYSTEM)
             await check(version.app, "h1", (7, 8, 20))
-        async with backend.deploy(source.replace("on fill", f"{migration} on fill"), "2028") as new:
+        async with backend.deploy(source.replace("on fill", f"{migration} on fill")) as new:
             await check(new.app, "h0", (0, 1, 2))
             await check(new.app, "h1", (0, 1, 2, 20))
 
@@ -258,7 +258,7 @@ def test_a_join_reads_few_rows_whether_its_value_is_rare_or_common(backend):
     bodies = [*(PIPELINES[0].format("orders.values", test) for test in RARE), *KEYED[:5]]
 
     async def main():
-        async with backend.deploy(program(bodies), "2028") as version:
+        async with backend.deploy(program(bodies)) as version:
             app = version.app
             await app.invoke("A", "fill", [*data(2000)], caller=SYSTEM)
             for (at, body), country in product(enumerate(bodies), ("IS", "DE", "XX")):
@@ -275,7 +275,7 @@ def test_a_count_through_a_join_reads_only_the_keys_of_the_other_slot(backend, m
     bodies = tuple(PIPELINES[3].format("own.values", test) for test in RARE)
 
     async def main():
-        async with backend.deploy(program(bodies), "2028") as version:
+        async with backend.deploy(program(bodies)) as version:
             app = version.app
             results = await outcomes(app, bodies)
             # A statement would send this small range whole, with the rows that it refers to.
@@ -290,7 +290,7 @@ def test_a_count_through_a_join_reads_only_the_keys_of_the_other_slot(backend, m
 
 
 def loaded(*bodies):
-    return load_text(program(bodies).replace("SCALE(orders)", ""), "a.cell", edition="2028").program
+    return load_text(program(bodies).replace("SCALE(orders)", ""), "a.cell").program
 
 
 def test_explain_shows_both_orders_and_the_verdict_is_that_of_the_worse():

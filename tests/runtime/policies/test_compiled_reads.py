@@ -82,7 +82,7 @@ async def outcomes(app, seed):
 def expected(seed):
     """Return the naive outcomes before and after the migration."""
     source = naive(program(handlers(Random(seed), HANDLERS))).replace("SCALE(docs, stars)", "")
-    spec = compiled(source, "2028")
+    spec = compiled(source)
 
     async def run(is_converted):
         with App(spec) as app:
@@ -115,7 +115,7 @@ def test_compiled_handlers_equal_naive_evaluation(backend, seed, confirmed, stra
         source, uncompiled = program(handlers(Random(seed), HANDLERS), migration), []
         if backend.name == "postgres":  # with `shard`, it would have no statements
             source = source.replace("SCALE(docs, stars)", "SCALE()")
-        async with backend.deploy(source, "2028") as version:
+        async with backend.deploy(source) as version:
             version.app.engine.notify = warnings.append
             if not migration:
                 await fill(version.app, seed)
@@ -150,9 +150,7 @@ LONG_PAGE = """cell A {
 
 @pytest.mark.parametrize("backend", ["postgres"], indirect=True)
 def test_a_missed_statement_adds_one_round_trip_to_the_verdict(backend, confirmed):
-    cost = cost_verdicts(
-        load_text(LONG_PAGE.replace("SCALE()", ""), "a.cell", edition="2028").program
-    )[1].cost
+    cost = cost_verdicts(load_text(LONG_PAGE.replace("SCALE()", ""), "a.cell").program)[1].cost
 
     async def round_trips(app, rows):
         await app.invoke("A", "add", [rows])
@@ -162,7 +160,7 @@ def test_a_missed_statement_adds_one_round_trip_to_the_verdict(backend, confirme
         return call.round_trips
 
     async def check():
-        async with backend.deploy(LONG_PAGE, "2028") as version:
+        async with backend.deploy(LONG_PAGE) as version:
             assert await round_trips(version.app, 5) == 1
             assert 1 < await round_trips(version.app, 1100) <= cost.round_trips.constant + 1
 

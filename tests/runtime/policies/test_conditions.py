@@ -92,7 +92,7 @@ def test_a_copy_is_made_of_the_imported_helper_and_editors_see_through_it(tmp_pa
         on tell(p: Post) [POST "/", user] { publish("e", 1) [row p of posts] }
     }"""
     files = {
-        "soma.toml": '[package]\nname = "a"\nedition = "2028"\n',
+        "soma.toml": '[package]\nname = "a"\n',
         "main.cell": "use wrong\nuse blog\ncell Main {}",
         "wrong.cell": f"cell Wrong {{ {helper} }}",
         "right.cell": f"cell Right {{ {helper} }}",

@@ -138,7 +138,7 @@ async def fill(app, customers, orders):
 
 
 async def in_memory(source, stored, calls=CALLS):
-    with App(compiled(source.replace("SCALE(orders)", ""), "2028")) as app:
+    with App(compiled(source.replace("SCALE(orders)", ""))) as app:
         await fill(app, *stored)
         return await outcomes(app, NAMES, calls)
 
@@ -156,7 +156,7 @@ async def assert_equals_naive(app, wanted, names=NAMES):
 @asynccontextmanager
 async def filled(backend):
     source = PROGRAM if backend.name == "shards" else PROGRAM.replace("SCALE(orders)", "SCALE()")
-    async with backend.deploy(source, "2028") as version:
+    async with backend.deploy(source) as version:
         await fill(version.app, *rows())
         yield version.app
 
@@ -234,7 +234,7 @@ def test_a_members_report_reads_no_order(backend):
 
 
 def test_explain_says_what_stays_in_the_store(soma_on):
-    manifest = '[package]\nname = "app"\nedition = "2028"\n'
+    manifest = '[package]\nname = "app"\n'
     output = soma_on(PROGRAM.replace("SCALE(orders)", ""), "explain", manifest=manifest).out
     plans = {plan.split()[1]: plan for plan in output.split("\n\n")}
     assert "which returns the n groups with the largest total_sum" in plans["best"]

@@ -45,7 +45,7 @@ def test_check_warns_exactly_if_the_job_misses_the_row(
     audience, job, misses, tmp_path, monkeypatch, capfd
 ):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "club"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "club"\n')
     (tmp_path / "main.cell").write_text(PROGRAM.replace("JOB", job).replace("AUDIENCE", audience))
     assert run_command(["check", "main.cell"]) == run_command(["test", "main.cell"]) == 0
     output = "".join(capfd.readouterr())

@@ -90,7 +90,7 @@ def users(app):
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_callbacks_finish_their_row_after_a_revocation_and_a_restart(backend):
     async def main():
-        async with backend.deploy(PROGRAM, "2028") as version:
+        async with backend.deploy(PROGRAM) as version:
             await version.app.invoke("A", "fill", caller=SYSTEM)
             await version.app.invoke("A", "pay", [1], caller=Identity("ann"))
             await version.app.invoke("A", "leave", ["ann"], caller=SYSTEM)

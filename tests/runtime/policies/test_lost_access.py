@@ -46,7 +46,7 @@ cell A {
 
 
 async def park_and_continue(backend):
-    async with backend.deploy(BILLING, "2028") as version, trio.open_nursery() as nursery:
+    async with backend.deploy(BILLING) as version, trio.open_nursery() as nursery:
         app = version.app
         cell = app.cells["A"]
         (flow,) = cell.soma_workflows

@@ -203,7 +203,7 @@ def expected(bodies, seed):
     source = naive(program(bodies)).replace("SCALE(posts)", "")
     for slot in ("tenant", "shared", "owned", "fragile", "eager", "fresh"):
         source = source.replace(f"{slot}.len", f"len([{slot}.values][0])")
-    with App(compiled(source, "2028")) as app:
+    with App(compiled(source)) as app:
         assert not app.A.posts.local.indexes
         return trio.run(main)
 
@@ -217,9 +217,9 @@ async def planned(backend, bodies, seed=0, upgrades=False):
     """Return the outcomes. If it `upgrades`, an earlier version has stored the rows."""
     rows, source = posts(150, seed), for_backend(backend, program(bodies))
     if upgrades:
-        async with backend.deploy(for_backend(backend, program(())), "2028") as version:
+        async with backend.deploy(for_backend(backend, program(()))) as version:
             await version.app.invoke("A", "fill", [rows], caller=SYSTEM)
-    async with backend.deploy(source, "2028") as version:
+    async with backend.deploy(source) as version:
         if not upgrades:
             await version.app.invoke("A", "fill", [rows], caller=SYSTEM)
         return await outcomes(version.app, bodies, seed)
@@ -357,7 +357,7 @@ def test_the_rows_read_do_not_grow_with_the_slot(backend, monkeypatch):
         ]
 
     async def main():
-        async with backend.deploy(for_backend(backend, program(bodies)), "2028") as version:
+        async with backend.deploy(for_backend(backend, program(bodies))) as version:
             app = version.app
             await app.invoke("A", "fill", [with_five_matches(0, 200)], caller=SYSTEM)
             before = await costs(app)
@@ -378,7 +378,7 @@ def test_a_page_with_its_total_is_as_cheap_without_words_as_without_a_search(bac
     return [len(rows), rows |> take(2) |> map(p => p.id)]"""
 
     async def main():
-        async with backend.deploy(for_backend(backend, program([body])), "2028") as version:
+        async with backend.deploy(for_backend(backend, program([body]))) as version:
             app = version.app
             await app.invoke("A", "fill", [with_five_matches(0, 100)], caller=SYSTEM)
             assert await rows_read(app, 0, ["", [], 0], CALLERS[1]) == ([100, [0, 1]], 3)
@@ -394,7 +394,7 @@ def test_any_of_a_missing_claim_admits_no_row(backend):
     )
 
     async def main():
-        async with backend.deploy(source, "2028") as version:
+        async with backend.deploy(source) as version:
             await version.app.invoke("A", "fill", [with_five_matches(0, 5)], caller=SYSTEM)
             assert (await rows_read(version.app, 0, ["", [], 0], CALLERS[1]))[0] == [0, False]
 
@@ -410,7 +410,7 @@ def test_a_total_under_a_policy_leaves_out_expired_rows(backend, monkeypatch):
         CURRENT.get().write(table, key, TableEntry(entry.value, 1, 2))
 
     async def main():
-        async with backend.deploy(for_backend(backend, program(bodies)), "2028") as version:
+        async with backend.deploy(for_backend(backend, program(bodies))) as version:
             app = version.app
             await app.invoke("A", "fill", [with_five_matches(0, 20)], caller=SYSTEM)
             await app.run(app.A, False, expire, [app.A.fresh.table, "3"])
@@ -426,7 +426,7 @@ def test_a_total_under_a_policy_leaves_out_expired_rows(backend, monkeypatch):
 @pytest.mark.parametrize("backend", ["postgres", "shards"], indirect=True)
 def test_the_server_sends_only_the_rows_with_a_substring(backend):
     async def main():
-        async with backend.deploy(for_backend(backend, program(SCANS[:3])), "2028") as version:
+        async with backend.deploy(for_backend(backend, program(SCANS[:3]))) as version:
             await version.app.invoke("A", "fill", [with_five_matches(0, 100)], caller=SYSTEM)
             for at in range(3):
                 _, rows = await rows_read(version.app, at, ["t rare", [], 1], CALLERS[1])

@@ -173,7 +173,7 @@ async def check_seed(app, seed, ann):
 
 
 async def check_seeds(backend, source, seeds, caller=ANN):
-    async with backend.deploy(source, "2028") as version:
+    async with backend.deploy(source) as version:
         for seed in range(seeds):
             await check_seed(version.app, seed, caller)
 
@@ -285,7 +285,7 @@ async def observations(app, run, n):
 async def compare_runs(backend, seeds):
     """Return pairs of observations, without and with hidden rows."""
     pairs = []
-    async with backend.deploy(WITH_RUNS, "2028") as version, trio.open_nursery() as nursery:
+    async with backend.deploy(WITH_RUNS) as version, trio.open_nursery() as nursery:
         app = version.app
         nursery.start_soon(JobDispatcher(app, print).run)
         for seed in range(seeds):
@@ -346,7 +346,7 @@ def test_a_page_takes_one_more_round_trip_and_logged_events_keep_their_rows(back
         return call.round_trips
 
     async def main():
-        async with backend.deploy(TEAMS, "2028") as version:
+        async with backend.deploy(TEAMS) as version:
             app = version.app
             with app.events.subscribe() as feed:
                 await app.invoke("A", "fill", caller=SYSTEM)

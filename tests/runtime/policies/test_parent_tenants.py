@@ -69,7 +69,7 @@ def test_members_and_outsiders_read_few_rows(backend, monkeypatch):
     monkeypatch.setattr(StatementReader, "abandon", lambda x: (misses.append(x), abandon(x)))
 
     async def main():
-        async with backend.deploy(SOURCE, "2028") as version:
+        async with backend.deploy(SOURCE) as version:
             await version.app.invoke("A", "fill", [ORDERS], caller=SYSTEM)
             await version.validate()
             calls = product(enumerate(QUERIES), (10, 11, 20, 99), ("ann", "bob", "eve"))
@@ -96,9 +96,9 @@ def test_a_stored_reference_across_tenants_is_counted_for_its_own_tenant(backend
             assert result == expected(query, orders, 10, user), (query, user)
 
     async def main():
-        async with backend.deploy(before, "2028") as old:
+        async with backend.deploy(before) as old:
             await old.app.invoke("A", "fill", [orders], caller=SYSTEM)
-        async with backend.deploy(SOURCE, "2028") as version:
+        async with backend.deploy(SOURCE) as version:
             await check(version.app)
             await version.validate()
             await check(version.app)
@@ -107,7 +107,7 @@ def test_a_stored_reference_across_tenants_is_counted_for_its_own_tenant(backend
 
 
 def test_the_implied_tenant_adds_no_index():
-    text = plans_text(load_text(SOURCE.replace("SCALE()", ""), "a.cell", edition="2028").program)
+    text = plans_text(load_text(SOURCE.replace("SCALE()", ""), "a.cell").program)
     assert "counts the rows with event == event without reading them" in text
     assert "skips those" not in text
     assert " org and" not in text

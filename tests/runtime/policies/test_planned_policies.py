@@ -84,7 +84,7 @@ def source(policy, handlers):
 
 def loaded(policy, handlers):
     text = source(policy, handlers).replace("SCALE(docs)", "").replace("SCALE(staff)", "")
-    return load_text(text, "app.cell", edition="2028").program
+    return load_text(text, "app.cell").program
 
 
 def costs(policy, handlers):
@@ -131,7 +131,7 @@ def test_queries_give_the_visible_rows_within_their_bounds(backend, policy):
                 assert call.rows_read <= 2 * len(visible) + 5, (query, caller)
 
     async def main():
-        async with backend.deploy(source(policy, handlers), "2028") as version:
+        async with backend.deploy(source(policy, handlers)) as version:
             await version.app.invoke("A", "fill", [rows], caller=SYSTEM)
             for caller in CALLERS:
                 await check_queries(version.app, caller)

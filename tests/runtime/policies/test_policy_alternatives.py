@@ -105,7 +105,7 @@ def query(test, end):
 
 def loaded(policy, bodies, annotations=""):
     text = source(policy, bodies, annotations).replace("SCALE()", "")
-    return load_text(text, "app.cell", edition="2028").program
+    return load_text(text, "app.cell").program
 
 
 def warned(policy, bodies):
@@ -143,7 +143,7 @@ def test_queries_give_exactly_the_visible_rows(backend, policy):
     pairs, posts = list(product(FILTERS, ENDS)), rows(400)
 
     async def main():
-        async with backend.deploy(source(policy, [query(*x) for x in pairs]), "2028") as version:
+        async with backend.deploy(source(policy, [query(*x) for x in pairs])) as version:
             await fill(version.app, posts)
             for (at, (test, end)), user in product(enumerate(pairs), FOLLOWED):
                 visible = [p for p in posts if POLICIES[policy](p, user) and FILTERS[test](p, user)]
@@ -169,7 +169,7 @@ def test_a_query_without_a_warning_reads_no_more_in_a_larger_slot(backend, polic
     assert len(promised) >= len(JOINS) * len(ENDS)
 
     async def main():
-        async with backend.deploy(source(policy, bodies), "2028") as version:
+        async with backend.deploy(source(policy, bodies)) as version:
             await fill(version.app, rows(3000))
             for (at, body), user in product(promised.items(), ("ann", "bob")):
                 _, read = await measured(version.app, at, user)
@@ -220,7 +220,7 @@ SHARES_OF_ROWS = [
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_a_caller_with_few_rows_reads_no_share_of_the_slot(backend, policy):
     async def main():
-        async with backend.deploy(source(policy, SHARES_OF_ROWS), "2028") as version:
+        async with backend.deploy(source(policy, SHARES_OF_ROWS)) as version:
             await fill(version.app, rows(3000))
             for at, body in enumerate(SHARES_OF_ROWS):
                 _, read = await measured(version.app, at, "ann")
@@ -246,7 +246,7 @@ def test_a_bounded_handler_has_an_index_for_each_alternative(backend, policy):
     assert indexes(policy, bodies, "[bounded]") == policy.count("||") + 2
 
     async def main():
-        async with backend.deploy(source(policy, bodies, "[bounded]"), "2028") as version:
+        async with backend.deploy(source(policy, bodies, "[bounded]")) as version:
             await fill(version.app, rows(500))
             page, read = await measured(version.app, 0, "ann")
             assert len(page) >= 3

@@ -14,7 +14,6 @@ pytestmark = pytest.mark.slow
 
 MANIFEST = """[package]
 name = "teams"
-edition = "2028"
 [webhooks.pay]
 scheme = "github"
 secret = "env:PAY"

@@ -119,7 +119,7 @@ async def outcomes(app, names):
 
 
 async def in_memory(source, rows, read):
-    with App(compiled(source.replace("SCALE(notes)", ""), "2028")) as app:
+    with App(compiled(source.replace("SCALE(notes)", ""))) as app:
         await app.invoke("A", "fill", [rows], caller=SYSTEM)
         return await read(app)
 
@@ -161,7 +161,7 @@ def _small_limits(monkeypatch):
 @asynccontextmanager
 async def filled(backend):
     source = PROGRAM.replace("SCALE(notes)", "SCALE()") if backend.name == "postgres" else PROGRAM
-    async with backend.deploy(source, "2028") as version:
+    async with backend.deploy(source) as version:
         await version.app.invoke("A", "fill", [notes()], caller=SYSTEM)
         await expire_some(version.app)
         yield version.app
@@ -332,7 +332,7 @@ def test_of_concurrent_calls_that_find_nothing_only_one_writes(backend):
     source = PROGRAM.replace("SCALE(notes)", f"scale {{ replicas: 1, {shard}consistency: strong }}")
 
     async def main():
-        async with on_postgres(backend.urls)(compiled(source, "2028")) as apps:
+        async with on_postgres(backend.urls)(compiled(source)) as apps:
             for first, query in (0, "one"), (10, "two words"):
                 async with trio.open_nursery() as nursery:
                     for key in range(first, first + 6):
@@ -344,7 +344,7 @@ def test_of_concurrent_calls_that_find_nothing_only_one_writes(backend):
 
 
 def test_explain_names_the_form_of_each_search(soma_on):
-    manifest = '[package]\nname = "app"\nedition = "2028"\n'
+    manifest = '[package]\nname = "app"\n'
     output = soma_on(PROGRAM.replace("SCALE(notes)", ""), "explain", manifest=manifest).out
     for form in (
         "counts them without loading a row",

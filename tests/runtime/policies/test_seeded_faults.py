@@ -206,7 +206,7 @@ def test_a_new_account_names_itself_to_gain_access(tmp_path, monkeypatch):
         search._world.meter.work += 1_000
 
     monkeypatch.setattr(access_search._Search, "_walk", idle)  # Luck would suffice here.
-    (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\n')
     (tmp_path / "main.cell").write_text(ACCOUNTS)
     reported = findings(tmp_path / "main.cell")
     assert any(re.search("`add` lets user .* grant themselves", finding) for finding in reported)

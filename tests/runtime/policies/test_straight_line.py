@@ -149,7 +149,7 @@ async def differences(backend, shapes):
     calls = [(name, user, who) for name in PAGES for user in ("ann", "bob") for who in CALLERS]
     calls += [(f"key{at}", key, SYSTEM) for at, keys in enumerate(KEYS.values()) for key in keys]
     different = []
-    async with backend.deploy(source(), "2028") as version:
+    async with backend.deploy(source()) as version:
         app = version.app
         assert all(app.ready("A", name).info.straight_line for name, *_ in calls)
         for seed, shape in enumerate(shapes):

@@ -50,7 +50,7 @@ def route(body, params="", notes=""):
 @pytest.fixture
 def program_with(tmp_path):
     def load(handlers, test=WRITTEN):
-        (tmp_path / "soma.toml").write_text('[package]\nname = "notes"\nedition = "2028"\n')
+        (tmp_path / "soma.toml").write_text('[package]\nname = "notes"\n')
         (tmp_path / "main.cell").write_text(NOTES % handlers + f'test "t" {{ {test} }}')
         return loaded(tmp_path / "main.cell")
 

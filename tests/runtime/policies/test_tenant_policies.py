@@ -104,7 +104,7 @@ def source(policies, handlers):
 
 def loaded(policies, handlers):
     text = source(policies, handlers).replace("SCALE()", "")
-    return load_text(text, "app.cell", edition="2028").program
+    return load_text(text, "app.cell").program
 
 
 def page(caller, orgs):
@@ -118,7 +118,7 @@ async def call(app, caller, *args):
 
 
 async def check_pages(backend, policies, query, confirmed):
-    async with backend.deploy(source(policies, f"on page(org: Int) {{ {query} }}"), "2028") as it:
+    async with backend.deploy(source(policies, f"on page(org: Int) {{ {query} }}")) as it:
         await it.app.invoke("A", "fill", [ROWS], caller=SYSTEM)
         for caller, org in product(CALLERS, range(3)):
             confirmed.clear()
@@ -169,7 +169,7 @@ def test_only_a_certain_and_identical_value_is_substituted(backend, field, test,
     handler = f"on page(x: Any) {{ tickets.values |> filter(t => {test}) {PAGE} }}"
 
     async def main():
-        async with backend.deploy(source(policy, handler), "2028") as version:
+        async with backend.deploy(source(policy, handler)) as version:
             await version.app.invoke("A", "fill", [ROWS], caller=SYSTEM)
             for caller, (operand, orgs) in product(CALLERS, orgs_by_operand):
                 result, _ = await call(version.app, caller, operand)
@@ -219,7 +219,7 @@ def test_an_equality_on_a_whole_row_or_key_loses_no_row(backend, kind, value, pa
     text = re.sub("|".join(words), lambda word: words[word[0]], SCALARS)
 
     async def check():
-        async with backend.deploy(text, "2028") as version:
+        async with backend.deploy(text) as version:
             await version.app.invoke("A", "fill", caller=SYSTEM)
             assert await version.app.invoke("A", "page", caller=Identity("ann")) == [1]
             assert await version.app.invoke("A", "page", caller=Identity("eve")) == []

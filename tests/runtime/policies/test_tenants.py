@@ -205,7 +205,7 @@ def test_an_earlier_reference_across_tenants_is_reported_and_can_be_repaired(bac
 
 def test_the_declaration_needs_no_further_index():
     def indexes(text):
-        plans = plans_of(load_text(text, "a.cell", edition="2028").program)
+        plans = plans_of(load_text(text, "a.cell").program)
         return {(read.member.name, str(index)) for read, index in plans.referring.items()}
 
     assert indexes(checkable()) == indexes(without_tenant(checkable()))
@@ -213,7 +213,7 @@ def test_the_declaration_needs_no_further_index():
 
 def test_plans_show_no_generated_name():
     for role in (BY_MEMBERSHIP, BY_CLAIM):
-        text = plans_text(load_text(checkable(role), "a.cell", edition="2028").program)
+        text = plans_text(load_text(checkable(role), "a.cell").program)
         assert not re.search(r"_tenant_|_own_|_target_|_policy_0", text), text
 
 
@@ -290,7 +290,7 @@ def test_the_formatter_knows_the_declaration():
 
 
 def test_proofs_assume_the_rules_of_a_tenant_and_reports_omit_them(soma_on, tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     text = """cell type Claims { org: Int }
         cell type Pin { org: Int, note: Int }
         cell A [user] {

@@ -170,7 +170,7 @@ IN_CI = ("absent", "response", "default", "status")
 def write(folder: Path, bodies: dict[str, str], more: str = "") -> Path:
     head = 'on try_{0}(req: Request, id: Int, name: String) [POST "/{0}", user]'
     handlers = [f"{head.format(name)} {{\n{body}\n}}" for name, body in bodies.items()]
-    (folder / "soma.toml").write_text('[package]\nname = "notes"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "notes"\n')
     (folder / "main.cell").write_text(NOTES.replace("HANDLERS", "\n".join([*handlers, more])))
     return folder / "main.cell"
 

@@ -122,7 +122,7 @@ CALLS = [(name, args) for name, calls in ARGUMENTS.items() for args in calls]
 @cache
 def program_and_app():
     handlers = (f"on call{at}() {{ {name}({args}) }}" for at, (name, args) in enumerate(CALLS))
-    program = load_text("cell A {\n" + "\n".join(handlers) + "\n}", edition="2028").program
+    program = load_text("cell A {\n" + "\n".join(handlers) + "\n}").program
     return program, App(compile_program(program))
 
 

@@ -31,7 +31,7 @@ cell Shop {
 
 @pytest.fixture
 def app():
-    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
+    spec = compile_text(PROGRAM, path="shop.cell")
     with App(spec, StandaloneEngine()) as running:
         yield running
 

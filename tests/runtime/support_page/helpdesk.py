@@ -20,7 +20,7 @@ class Helpdesk:
         self.program = folder / "helpdesk.cell"
         self.program.write_text(source)
         keys = folder / "keys"
-        manifest = f'[package]\nname = "helpdesk"\nedition = "2028"\n[auth]\nkeys = "file:{keys}"\n'
+        manifest = f'[package]\nname = "helpdesk"\n[auth]\nkeys = "file:{keys}"\n'
         (folder / "soma.toml").write_text(manifest)
         self.key_file = folder / "soma.key"
         self.key_file.write_bytes(bytes(range(32)))

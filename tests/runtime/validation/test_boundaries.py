@@ -139,7 +139,7 @@ def test_a_response_has_only_declared_fields(edition):
 
 
 def test_a_wrong_result_is_rolled_back_only_in_2028():
-    body, strict = {"status": 200, "body": {"error": "no"}}, Served(PROGRAM, edition="2028")
+    body, strict = {"status": 200, "body": {"error": "no"}}, Served(PROGRAM)
     assert strict.ask("POST", "/reply", json.dumps(body)).status == 500
     assert strict.ask("GET", "/count").json == {"result": 0}
     assert post("2027", "/reply", body).json == {"error": "no"}
@@ -208,7 +208,7 @@ cell A {
 
 
 def test_keys_jobs_and_python_objects():
-    with open_app(Served(KEYED, edition="2028").spec, None) as app:
+    with open_app(Served(KEYED).spec, None) as app:
         big = Variant("Size", "Big")
         assert app.A.put(ID.upper(), big) == [[ID], [big], [[ID, big]], 1, 2, 3]
         for wrong in (("7", big), (ID, "Huge")):
@@ -229,13 +229,13 @@ def test_keys_jobs_and_python_objects():
 
 def test_a_float_that_json_lacks_is_not_sent_as_null():
     text = "cell A { on f(x: Float) -> List<Float> { [x * x] } }"
-    ask = Served(text, edition="2028").ask
+    ask = Served(text).ask
     assert (ask("GET", "/f/2").json, ask("GET", "/f/1e200").status) == ([4.0], 500)
 
 
 def test_openapi_lists_the_fields_of_an_inferred_result():
     text = 'cell A { on f(id: Int) [POST "/f"] { response(201, { id, tags: ["a"] }) } }'
-    paths = Served(text, edition="2028").ask("GET", "/openapi.json").json["paths"]
+    paths = Served(text).ask("GET", "/openapi.json").json["paths"]
     schema = paths["/f"]["post"]["responses"]["201"]["content"]["application/json"]["schema"]
     assert schema["required"] == ["id", "tags"]
     assert schema["properties"]["tags"] == {"type": "array", "items": {"type": "string"}}

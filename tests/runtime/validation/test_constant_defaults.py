@@ -104,7 +104,7 @@ def arithmetic(rng, depth):
 
 
 def reported(source):
-    unit = load_text(source, "a.cell", edition="2028")
+    unit = load_text(source, "a.cell")
     diagnostics = unit.diagnostics or check(unit.program, Manifest())
     return [item.code for item in diagnostics if item.code.startswith(("A", "E", "W384"))]
 
@@ -183,7 +183,7 @@ def test_a_default_is_sent_as_its_constant_is(value):
         assert service.post(path, {}) == service.post("/constant", {}), path
     assert service.post("/field", {"x": {"_status": 404, "_body": ""}}).status == 200
     assert service.get("/openapi.json").status == 200
-    ast.parse(generate(load_text(source, edition="2028").program, Manifest()).client.text)
+    ast.parse(generate(load_text(source).program, Manifest()).client.text)
 
 
 @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ def test_markup_in_a_default_keeps_its_released_digest():
     source = (
         'const TAG = "<i>"  const C = markup("<b>{TAG}</b>")  cell A { on f(x: Any = C) { x } }'
     )
-    program = load_text(source, edition="2028").program
+    program = load_text(source).program
     [body] = resolve(program).bodies()
     assert condition_digest(program, body) == "283ef849182a"
 
@@ -269,7 +269,7 @@ def test_the_client_sends_the_defaults_that_the_server_has():
             }
         }"""
     )
-    client = generate(load_text(source, edition="2028").program, Manifest()).client.text
+    client = generate(load_text(source).program, Manifest()).client.text
     method = next(x for x in ast.walk(ast.parse(client)) if getattr(x, "name", "") == "f")
     a, b, c, d = map(ast.literal_eval, method.args.defaults)
     assert d == b"\xff"

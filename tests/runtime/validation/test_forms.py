@@ -8,7 +8,6 @@ import pytest
 from somac.codegen.generate import generate
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 from tests.runtime.validation.wire_programs import diagnostics, invalid_fields, service
 
@@ -217,7 +216,7 @@ def test_clients_are_told_to_send_the_record(api):
     assert "t" in content[URLENCODED["Content-Type"]]["schema"]["properties"]
     assert "multipart/form-data" in paths["/large"]["post"]["requestBody"]["content"]
     assert [each["name"] for each in paths["/search"]["get"]["parameters"]] == ["q", "page"]
-    code = generate(load_text(PROGRAM, edition=LATEST).program, Manifest(), runtime="somart")
+    code = generate(load_text(PROGRAM).program, Manifest(), runtime="somart")
     assert "form: Order," in code.write_client()
 
 

@@ -74,7 +74,7 @@ class Sample:
         return self.served.ask(method, target, json.dumps(body), JSON)
 
     def on_disk(self, folder, scale=""):
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
         (folder / f"{folder.name}.py").write_text("def second(_, value):\n    return value\n")
         text = self.text.replace("echoes", folder.name)  # a process imports each name only once
         (folder / "app.cell").write_text(text.replace("cell A {", "cell A {" + scale))
@@ -83,7 +83,7 @@ class Sample:
 
 @cache
 def _served(text):
-    return Served(text, edition="2028")
+    return Served(text)
 
 
 @pytest.fixture(params=SEEDS)
@@ -119,7 +119,7 @@ def test_values_survive_paths_queries_and_forms(sample):
 
 
 def test_values_survive_the_command_line_and_the_bus(sample):
-    spec, program = sample.served.spec, load_text(sample.text, edition="2028").program
+    spec, program = sample.served.spec, load_text(sample.text).program
     for row in sample.rows:
         args = list(choose_call(program, spec, ["put", "a", json.dumps(row)], None).args)
         sent = json.loads(to_json(spec.to_wire(args)))

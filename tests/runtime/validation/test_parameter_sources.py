@@ -8,7 +8,6 @@ from somac.codegen.generate import generate
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import client
-from somart.core.base.editions import LATEST
 from somart.http_client.multipart import parts_of
 from tests.runtime.validation.wire_programs import diagnostics, invalid_fields, service
 
@@ -189,7 +188,7 @@ def test_openapi_has_the_sources(api):
 
 
 def client_class(text):
-    module, program = {}, load_text(text, edition=LATEST).program
+    module, program = {}, load_text(text).program
     exec(generate(program, Manifest(), runtime="somart").write_client(), module)
     return module["Client"]
 

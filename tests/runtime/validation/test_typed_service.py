@@ -19,7 +19,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 SECRET = "s" * 40
-MANIFEST = '[package]\nname = "nodes"\nedition = "2028"\n[auth.jwt]\nsecret = "env:SECRET"\n'
+MANIFEST = '[package]\nname = "nodes"\n[auth.jwt]\nsecret = "env:SECRET"\n'
 PROGRAM = """
 cell type Status { variants { Open = "open", Done = "done" } }
 cell type Draft { date: Date, at: DateTime?, price: Decimal, status: Status = Open }

@@ -25,7 +25,7 @@ def test_another_node_returns_the_same_values(level, tmp_path):
     fields = {f"f{number}": types.type() for number in range(10)}
     listed = ", ".join(f"{name}: {one.text}" for name, one in fields.items())
     source = [*types.declarations, f"cell type Row {{ {listed} }}", PROGRAM.replace("LEVEL", level)]
-    manifest = MANIFEST.replace("[package]", '[package]\nedition = "2028"')
+    manifest = MANIFEST.replace("[package]", "[package]")
     rows = [{name: one.draw() for name, one in fields.items()} for _ in range(8)]
     with Cluster(
         build("\n".join(source), tmp_path / "app", manifest, "vendored"), tmp_path

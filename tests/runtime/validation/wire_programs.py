@@ -6,12 +6,11 @@ from functools import cache
 from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from tests.runtime.auth.served_programs import Served
 
 
 def diagnostics(text):
-    loaded = load_text(text, edition=LATEST)
+    loaded = load_text(text)
     if loaded.program is None:
         return list(loaded.diagnostics)
     return list(check(loaded.program, Manifest()))

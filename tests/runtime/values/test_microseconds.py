@@ -60,7 +60,7 @@ TIMES = [datetime_text(START + timedelta(microseconds=n)) for n in (0, 1, 999, 1
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", ["sqlite", "postgres"])
 def test_comparisons_sorts_keys_and_indexes_agree(backend, request, tmp_path):
-    spec = compiled(SOURCE, "2028")
+    spec = compiled(SOURCE)
     url = request.getfixturevalue("database_url") if backend == "postgres" else None
     with open_app(spec, tmp_path, database=url) as app:
         for time in Random(1).sample(TIMES, len(TIMES)):

@@ -40,7 +40,7 @@ def scalar(request):
 
 @pytest.fixture(scope="module")
 def program(scalar):
-    return load_text(SOURCE.replace("SCALAR", scalar.name), "app.cell", edition="2028").program
+    return load_text(SOURCE.replace("SCALAR", scalar.name), "app.cell").program
 
 
 @pytest.fixture(scope="module")

@@ -249,7 +249,7 @@ async def _drive(program, has_faults, cluster):
 def check_step_law(seed, backend, size=8):
     """Assert that the workflow of a seed observes what the handler does."""
     program = StepProgram(seed, size)
-    unit = loaded(program.source(), "2028")
+    unit = loaded(program.source())
     diagnostics = check(unit.program, unit.manifest)
     errors = [x.message for x in diagnostics if x.severity is Severity.ERROR or x.code == "A269"]
     assert errors == [], f"check rejects it: {errors}\n{program.source()}"

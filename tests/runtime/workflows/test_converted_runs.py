@@ -68,7 +68,7 @@ def shop(changes=None, steps="", holders=HOLDERS):
     for old, new in (changes or {}).items():
         source = source.replace(old, new)
     source = source.replace("OLD", OLD_LINE if steps else "")
-    return spec_of(source.replace("STEPS", steps and f"migrate 1 {{ {steps} }}"), "2028")
+    return spec_of(source.replace("STEPS", steps and f"migrate 1 {{ {steps} }}"))
 
 
 def begin(program, data, line=LINE):

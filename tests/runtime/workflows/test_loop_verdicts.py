@@ -11,7 +11,7 @@ A, B = "step a: sleep 1d", "step b: sleep 1d"
 
 
 def written(folder, body):
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     (app := folder / "app.cell").write_text(f"""cell Shop {{
         memory {{ rows: Map<Int, Int> [persistent] }}
         workflow flow(id: Int, items: List<Int>) {{ {body} }}

@@ -16,7 +16,7 @@ FORMS = sorted(Path(__file__).with_name("lowered").glob("*.cell"))
 
 @pytest.mark.parametrize("path", FORMS, ids=lambda path: path.stem)
 def test_a_workflow_is_lowered_as_its_snapshot_shows(path):
-    program = load_text(path.read_text("utf-8"), edition="2028").program
+    program = load_text(path.read_text("utf-8")).program
     assert [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR] == []
     text = "\n\n".join(map(cell_text, program.cells)) + "\n"
     snapshot = path.with_suffix(".txt")

@@ -37,7 +37,7 @@ cell Shop {{
 
 
 def shop(body, more="", head="", data=None):
-    return TestApp(spec_of(CELL.format(body=body, more=more, head=head), "2028"), data)
+    return TestApp(spec_of(CELL.format(body=body, more=more, head=head)), data)
 
 
 def report(app, seconds=1):
@@ -106,7 +106,7 @@ def test_the_policy_of_an_adopted_state_causes_no_polling():
         workflow flow(id: Int) [bypass_policies, rows(rooms), adopts] { step a: until go.has(id) }
         on announce() { publish("rooms", rooms[1]) }
     }"""
-    with TestApp(spec_of(source, "2028"), None) as app:
+    with TestApp(spec_of(source), None) as app:
         app.Shop.flow(1)
         running = app.portal.value
         assert running.hints().count(*running.outboxes.values()) == 0
@@ -128,7 +128,7 @@ def test_another_condition_is_another_version():
     def version(room):
         more = f"on is_ready() {{ rooms.has({room}) }}"
         source = CELL.format(body="step a: until is_ready()", more=more, head="")
-        return digest_of(schema_of(spec_of(source, "2028")))
+        return digest_of(schema_of(spec_of(source)))
 
     assert version(1) != version(2)
 
@@ -298,12 +298,12 @@ BY_TENANT = BY_USER.replace(" }", " && tenant == caller.claims.tenant }")
 def test_a_run_stays_its_users_when_policies_are_added(tmp_path, first):
     text = OWNED.format(policy=first)
     text = text if first else text.replace(", bypass_policies", "").replace("[public]", "")
-    with TestApp(spec_of(text, "2028"), tmp_path) as app:
+    with TestApp(spec_of(text), tmp_path) as app:
         for name in ("ann", "eve"):
             app.Shop.add(name)
         for run in (1, 2):
             app.as_user("ann", claims={"tenant": "A"}).Shop.begin(run)
-    with TestApp(spec_of(OWNED.format(policy=BY_TENANT), "2028"), tmp_path) as app:
+    with TestApp(spec_of(OWNED.format(policy=BY_TENANT)), tmp_path) as app:
         with pytest.raises(SomaError, match="forbidden"):
             app.as_user("ann", claims={"tenant": "B"}).Shop.stop(1)
         app.as_user("ann", claims={"tenant": "A"}).Shop.stop(1)
@@ -313,7 +313,7 @@ def test_a_run_stays_its_users_when_policies_are_added(tmp_path, first):
 def test_an_adopted_run_is_not_aborted_while_its_old_node_may_continue_it(tmp_path):
     old = """cell Shop { memory { rooms: Map<Int, Int> [persistent] }
         state flow { initial: new  new -> a }  on begin() { transition(1, "a") } }"""
-    with TestApp(spec_of(old, "2028"), tmp_path) as app:
+    with TestApp(spec_of(old), tmp_path) as app:
         app.Shop.begin()
     with shop(
         "step a: until rooms.has(1)", "on stop() { cancel flow(1) }", "[adopts]", tmp_path
@@ -440,7 +440,7 @@ def test_a_secret_in_the_key_of_a_lookup_is_not_stored():
         on grant() { grants.set("{KEY}:1", true) }
         on report() { [get_status(1)] }
     }"""
-    with TestApp(spec_of(source, "2028"), None, settings={"KEY": "0123456789abcdef"}) as app:
+    with TestApp(spec_of(source), None, settings={"KEY": "0123456789abcdef"}) as app:
         app.Shop.flow(1)
         assert len(keys := leftovers(app)) > 1
         assert not any("0123456789abcdef" in key for key in keys)

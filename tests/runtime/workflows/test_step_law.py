@@ -61,7 +61,7 @@ def codes_of(body):
         'on _pay() -> Int { require now_ms() == 0 else 409 "no"  1 }'
         "  on _hidden() -> Any { x => x }"
     )
-    unit = loaded(f"cell A {{ workflow w(id: Int) {{ {body} }}  {helpers} }}", "2028")
+    unit = loaded(f"cell A {{ workflow w(id: Int) {{ {body} }}  {helpers} }}")
     return {diagnostic.code for diagnostic in check(unit.program, unit.manifest)}
 
 

@@ -38,7 +38,7 @@ def fetch(code):
 
 @pytest.fixture
 def app(tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     return tmp_path / "app.cell"
 
 
@@ -113,7 +113,7 @@ def test_encryption_is_inferred_only_where_a_key_exists(app, own, other, encrypt
 
 def test_inferred_encryption_allows_a_rolling_upgrade():
     texts = (shop(f"step a: send({name})", CARDS + STRONG) for name in ("id", "KEY"))
-    assert difference(*(digests_of(spec_of(text, "2028")) for text in texts)) is None
+    assert difference(*(digests_of(spec_of(text)) for text in texts)) is None
 
 
 @pytest.mark.parametrize("head", ["", "[keep(1d)]", "[was old]"])
@@ -172,7 +172,7 @@ AROUND_RUNS = {
 @pytest.mark.parametrize("name", AROUND_RUNS)
 def test_whatever_a_job_stores_of_a_secret_is_encrypted(name):
     other, body = AROUND_RUNS[name]
-    spec = spec_of(shop(body, CARDS, others=f"cell Other {{ {other} }}"), "2028")
+    spec = spec_of(shop(body, CARDS, others=f"cell Other {{ {other} }}"))
     with TestApp(spec, None, settings={"KEY": "sailfish"}) as running:
         tables = running.portal.value.engine.tables
     stored = [x for x in tables if x.name.endswith(("#outbox", "#job_status", "#progress"))]
@@ -182,7 +182,7 @@ def test_whatever_a_job_stores_of_a_secret_is_encrypted(name):
 def test_a_deploy_that_would_reveal_stored_secrets_gets_a_warning():
     bodies = (f"step a: Mail.queue({name})" for name in ("KEY", "id"))
     mail = "cell Mail { on queue(text: String) { later deliver(text) }  on deliver(x: String) {} }"
-    old, new = (spec_of(shop(body, CARDS, others=mail), "2028") for body in bodies)
+    old, new = (spec_of(shop(body, CARDS, others=mail)) for body in bodies)
     assert any("jobs of 'Mail' may hold secrets" in x.text and x.hint for x in compare(old, new))
     assert not any("may hold secrets" in x.text for x in compare(new, old))
 
@@ -191,7 +191,7 @@ def test_a_deploy_that_would_reveal_stored_secrets_gets_a_warning():
 def test_the_job_of_another_cell_leaves_no_secret_on_disk(tmp_path):
     body = 'cards.set(id, note)  step a: Relay.queue(uppercase(cards[id] ?? ""))'
     text = shop(body, CARDS, others=RELAY)
-    with TestApp(spec_of(text, "2028"), tmp_path / "data") as running:
+    with TestApp(spec_of(text), tmp_path / "data") as running:
         running.Shop.pay("run", "sailfish")
         running.clock.move(seconds=1)
         node = running.portal.value

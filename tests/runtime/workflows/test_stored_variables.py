@@ -102,7 +102,7 @@ OTHERS = [
 
 def lowered(before, after='seen.set(id, "{x}")'):
     """Return the stored types at the step, and the diagnostics about types and workflows."""
-    loaded = load_text(PROGRAM.format(before, after), edition="2028")
+    loaded = load_text(PROGRAM.format(before, after))
     assert loaded.diagnostics == ()
     diagnostics = check(loaded.program, Manifest())
     relevant = [x for x in diagnostics if x.severity is Severity.ERROR or x.code == "A269"]
@@ -160,7 +160,7 @@ def test_the_status_of_a_try_can_be_read_before_each_step_of_a_loop():
 
 def test_the_item_of_a_loop_is_stored_as_the_list_now_has_it():
     source = PROGRAM.format("xs = [first(xs)]  for x in xs { step a: sleep 1h  print(x) }", "")
-    (workflow,) = load_text(source, edition="2028").program.workflows
+    (workflow,) = load_text(source).program.workflows
     assert workflow.spec.steps[0].variables["x"] == "Int?"
 
 

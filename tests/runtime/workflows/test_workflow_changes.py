@@ -34,7 +34,7 @@ def source(body, more="", head="flow(id: Int)", types=""):
 
 
 def spec(*parts, **named):
-    return spec_of(source(*parts, **named), "2028")
+    return spec_of(source(*parts, **named))
 
 
 A, W, B = step("a", undo=True), "step w: until go.has(id) [timeout 30d]\n", step("b")
@@ -293,7 +293,7 @@ def test_the_parts_of_an_undeclared_value_are_compared(tmp_path, old, new, reaso
 
 def migrate(folder, capsys, new, old=None):
     """Return what `soma migrate` says about a source, given the old one or else the data."""
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     (folder / "new.cell").write_text(new)
     (folder / "old.cell").write_text(old or "")
     invoke(

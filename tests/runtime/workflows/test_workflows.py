@@ -31,7 +31,7 @@ CELL = """cell Shop {{
 }}"""
 
 
-def diagnostics(source, edition="2028"):
+def diagnostics(source):
     loaded = load_text(source, edition=edition)
     return loaded.diagnostics or check(loaded.program, Manifest())
 
@@ -42,8 +42,8 @@ def test_the_tests_of_a_program_pass(path, capsys):
     assert run_command(["test", str(path)]) == 0
     assert "warning" not in "".join(capsys.readouterr())
     assert format_text(path.read_text()).text == path.read_text()
-    for cell in parse(Source("", path.read_text()), edition="2028").module.cells:
-        assert parse(Source("", cell_text(cell, 0)), edition="2028").module.cells == (cell,)
+    for cell in parse(Source("", path.read_text())).module.cells:
+        assert parse(Source("", cell_text(cell, 0))).module.cells == (cell,)
 
 
 @pytest.mark.parametrize(
@@ -108,7 +108,7 @@ def test_the_new_words_remain_names(edition):
 @pytest.mark.slow
 def test_a_loop_may_pass_many_items_without_a_step():
     body = "for n in range(0, 3000) { if n % 2000 == 0 { step a: act(n) }  go.set(id, n) }"
-    with TestApp(spec_of(CELL.format(body, ""), "2028"), None) as app:
+    with TestApp(spec_of(CELL.format(body, "")), None) as app:
         app.Shop.flow("r")
         app.clock.move(minutes=1)
         assert app.Shop.result() == ["done", 2999]
@@ -139,7 +139,7 @@ def test_tools_show_the_source():
     ],
 )
 def test_the_rejection_that_aborts_a_run_is_logged_once(body, state, caplog):
-    with TestApp(spec_of(CELL.format(body, ""), "2028"), None) as app:
+    with TestApp(spec_of(CELL.format(body, "")), None) as app:
         app.Shop.flow("r")
         app.clock.move(minutes=1)
         assert app.Shop.result()[0] == state

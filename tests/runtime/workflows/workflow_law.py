@@ -155,7 +155,7 @@ def _ordered(calls):
 @cache
 def _checked_workflow(number):
     workflow = RandomWorkflow(number, size=3)
-    assert (errors := errors_of(workflow.source(), "2028")) == [], (errors, workflow.source())
+    assert (errors := errors_of(workflow.source())) == [], (errors, workflow.source())
     return workflow
 
 

@@ -79,7 +79,7 @@ def version_of(source, backend, is_upgraded):
     scale = STRONG if backend.consistency else ""
     if backend.databases > 1:
         scale = scale.replace("consistency", "shard: notes, consistency")
-    return spec_of(source(scale, is_upgraded), "2028")
+    return spec_of(source(scale, is_upgraded))
 
 
 def run_script(backend, specs, seed, provider, script):

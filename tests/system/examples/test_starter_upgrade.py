@@ -30,9 +30,7 @@ def upgraded(tmp_path):
     project = tmp_path / "notebook"
     shutil.copytree(RELEASED / "lib", project / "lib")
     shutil.copy(RELEASED / "main.cell", project)
-    (project / "soma.toml").write_text(
-        '[package]\nname = "x"\nedition = "2028"\nentry = "main.cell"\n'
-    )
+    (project / "soma.toml").write_text('[package]\nname = "x"\nentry = "main.cell"\n')
     commit = "git init -q && git add . && git -c user.name=A -c user.email=a@b.c commit -qm Start"
     subprocess.run(commit, shell=True, cwd=project, check=True)
     with tarfile.open(Path(__file__).with_name("starter-0.6.0.tar.xz")) as archive:
