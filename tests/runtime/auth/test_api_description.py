@@ -44,9 +44,9 @@ cell Health { on ping() [GET "{API}/ping"] { [] } }
 
 
 @cache
-def served(edition="2028"):
+def served():
     manifest, _ = parse_manifest('[auth.jwt]\nsecret = "env:S"', Path("soma.toml"), "app")
-    return Served(PROGRAM, manifest, {"S": "0123456789abcdef" * 4}, edition=edition)
+    return Served(PROGRAM, manifest, {"S": "0123456789abcdef" * 4})
 
 
 def basic(text):
@@ -54,9 +54,8 @@ def basic(text):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_a_password_grant_opens_the_routes_under_a_prefix(edition):
-    ask = served(edition).ask
+def test_a_password_grant_opens_the_routes_under_a_prefix():
+    ask = served().ask
     response = ask("POST", "/v1/token", LOGIN, basic(b"app:"))
     assert response.headers["cache-control"] == "no-store"
     bearer = {"Authorization": f"Bearer {response.json['access_token']}"}
@@ -111,9 +110,8 @@ def test_openapi_has_tags_forms_uploads_and_the_password_flow():
     assert fields("/orgs/{org}/scans", MULTIPART)["pages"]["items"]["format"] == "binary"
 
 
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_plain_comments_are_published_only_since_2028(edition):
-    page = served(edition).ask("GET", "/docs").body
+def test_plain_comments_are_published():
+    page = served().ask("GET", "/docs").body
     for shown in ("Accounts.", "A JWT.", "<mark>role admin</mark>", 'type="file" multiple'):
         assert shown in page
-    assert ("Log &lt;in&gt;." in page) == (edition == "2028")
+    assert "Log &lt;in&gt;." in page

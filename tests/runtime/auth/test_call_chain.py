@@ -35,9 +35,8 @@ def failure(served, handler, n):
     return caught.value
 
 
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_the_terminal_the_log_and_the_dashboard_show_callers(edition):
-    served = Served(PROGRAM, edition=edition)
+def test_the_terminal_the_log_and_the_dashboard_show_callers():
+    served = Served(PROGRAM)
     error = failure(served, "order", 0)
     for shown in (render_error(error, served.spec.source_map), served.site.errors.location(error)):
         assert "app.cell:13:9" in shown

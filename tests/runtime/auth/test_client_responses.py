@@ -239,12 +239,6 @@ def test_a_python_handler_can_see_the_url():
     assert reads_request_url(load_text(text, "app.cell").program)
 
 
-@pytest.mark.parametrize("edition", [None, "2027"])
-def test_older_editions_ignore_the_second_argument_of_redirect(edition):
-    text = 'cell A { on f() [GET "/"] { redirect("https://a.test/", 301) } }'
-    assert Served(text, edition=edition).ask("GET", "/").headers["location"] == "https://a.test/"
-
-
 def test_a_redirect_has_its_status_also_in_the_description():
     served = Served('cell A { on f() [GET "/"] { redirect("https://a.test/", 301) } }')
     assert served.ask("GET", "/").status == 301

@@ -36,8 +36,8 @@ REMOTE = {
 }
 
 
-def serve(more="", edition="2027"):
-    served = Served(PROGRAM.replace("MORE", more), edition=edition)
+def serve(more=""):
+    served = Served(PROGRAM.replace("MORE", more))
     served.app.call("A", "fill")
     return served.site
 
@@ -62,8 +62,7 @@ def test_a_remote_client_gets_a_fixed_text_and_the_id_of_a_log_line(client, caps
         assert any(request_id in line and "row-1" in line for line in log)
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_local_errors_and_deliberate_rejections_keep_their_messages(edition):
+def test_local_errors_and_deliberate_rejections_keep_their_messages():
     site = serve(edition=edition)
     assert b"row-1" in get(site, "/fail").body
     assert get(site, "/busy", False).body == b'{"error": "closed for today"}'
@@ -81,8 +80,9 @@ def test_an_error_handler_gets_the_text_of_the_default_response():
 def test_encrypted_values_reach_neither_local_clients_nor_the_dashboard(target, status, capsys):
     site = serve()
     response = get(site, target)
-    assert response.status == status
-    assert b"row-2" not in response.body + get(site, "/__soma/state").body
+    dashboard = get(site, f"/__soma/state?token={dashboard_token()}")
+    assert (response.status, dashboard.status) == (status, 200)
+    assert b"row-2" not in response.body + dashboard.body
     assert "row-2" in capsys.readouterr().err
 
 
@@ -101,13 +101,12 @@ def test_an_outage_keeps_its_retry_fields_and_hides_the_database(local, monkeypa
 
 
 @pytest.mark.parametrize("page", ["", "state", "cluster", "entity/k", "events"])
-def test_the_dashboard_of_edition_2028_needs_the_token(page):
-    site, path, query = serve(edition="2028"), f"/__soma/{page}", f"?token={dashboard_token()}"
+def test_the_dashboard_needs_the_token(page):
+    site, path, query = serve(), f"/__soma/{page}", f"?token={dashboard_token()}"
     cookie = dict(get(site, f"/__soma/{query}").headers)["Set-Cookie"].partition(";")[0]
     assert get(site, path, headers={b"cookie": cookie.encode()}).status == 200
     assert get(site, path).status == get(site, f"{path}?token=%C3%A9").status == 403
     assert get(site, path + query, local=False).status == 403
-    assert get(serve(), path).status == 200
 
 
 @pytest.mark.parametrize(
@@ -125,8 +124,7 @@ def test_urls_lose_their_secrets(path, shown):
     assert without_url_paths(f"{url}: status code 500") == "https://api.example/…: status code 500"
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_the_banner_of_edition_2028_says_who_sees_error_details(edition, capsys):
+def test_the_banner_says_who_sees_error_details(capsys):
     site = serve(edition=edition)
     banner(site.log, site.app, site.app.spec.all_cells[0], ServeOptions(), 8080, "none")
-    assert ("error details: shown to" in capsys.readouterr().err) == (edition == "2028")
+    assert "error details: shown to" in capsys.readouterr().err

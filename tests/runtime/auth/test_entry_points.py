@@ -81,11 +81,8 @@ def serve(folder, guard, way):
         on job() {{ later job() }}
         {"" if guard == "imported" else handler}
     }}"""
-    path, edition = str(folder / "app.cell"), "2028" if guard == "imported" else "2027"
-    return (
-        Served(text, load_manifest(path)[0], {"SECRET": SECRET}, edition=edition, path=path),
-        name,
-    )
+    path = str(folder / "app.cell")
+    return Served(text, load_manifest(path)[0], {"SECRET": SECRET}, path=path), name
 
 
 def request(served, caller, target, value):

@@ -19,7 +19,6 @@ cell Pages {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
 @pytest.mark.parametrize(
     ("result", "status"),
     [
@@ -38,7 +37,7 @@ cell Pages {
         ('response(200, map("error", "data"))', 200),
     ],
 )
-def test_an_unhandled_error_fails_the_call(result, status, edition):
-    ask = Served(PROGRAM.replace("RESULT", result), edition=edition).ask
+def test_an_unhandled_error_fails_the_call(result, status):
+    ask = Served(PROGRAM.replace("RESULT", result)).ask
     assert ask("POST", "/").status == status
     assert ask("GET", "/").json == {"result": 0 if status == 500 else 1}

@@ -69,27 +69,21 @@ def test_event_streams_live_and_resumed(target, user, expected):
 
 
 @pytest.mark.parametrize(
-    ("edition", "handlers", "user", "expected"),
+    ("handlers", "user", "expected"),
     [
-        (None, "on ws(m: String) { m }", None, EVENTS),
-        (None, "on ws(m: String) { m }  on all() [user] { sse() }", None, []),
-        ("2027", "on ws(m: String) { m }" + STREAMS, None, ["news", "other"]),
-        ("2027", "on ws(m: String) [user] { m }" + STREAMS, "ann", ["news", "other"]),
-        ("2027", "on ws(m: String) { m }" + STREAMS, "admin", ["ordered", "news", "other"]),
-        ("2027", "on ws(m: String) [events(news)] { m }", None, ["news"]),
-        ("2028", "on ws(m: String) { m }", None, []),
-        ("2028", "on ws(m: String) [events(news)] { sse(m) }", None, ["ordered", "news"]),
-        ("2028", "on ws(m: String) { sse(m) }" + STREAMS, None, []),
+        ("on ws(m: String) [events(news)] { m }", None, ["news"]),
+        ("on ws(m: String) { m }", None, []),
+        ("on ws(m: String) [events(news)] { sse(m) }", None, ["ordered", "news"]),
+        ("on ws(m: String) { sse(m) }" + STREAMS, None, []),
         (
-            "2028",
             'on ws(r: Request, m: String) [user] { sse("inbox:{r.user}") }' + STREAMS,
             "bob",
             ["inbox:bob"],
         ),
     ],
 )
-def test_websockets(edition, handlers, user, expected):
-    site = Served(f"cell A {{ {handlers} }}", edition=edition).site
+def test_websockets(handlers, user, expected):
+    site = Served(f"cell A {{ {handlers} }}").site
     socket = SocketAccess(site, request("/", user), "", False)
     trio.run(socket.handle_message, "ordered")
     assert [name for name in EVENTS if trio.run(socket.receives, Event(name, ()))] == expected

@@ -22,7 +22,7 @@ KEY = {"Idempotency-Key": "invoice-1001"}
 
 @pytest.fixture
 def bank(tmp_path):
-    bank = Served(BANK, data=tmp_path, edition=None)
+    bank = Served(BANK, data=tmp_path)
     yield bank
     bank.app.close()
 

@@ -81,10 +81,10 @@ def test_tokens_and_sessions_carry_typed_claims(served, capsys):
         assert "tenant: expected String" in capsys.readouterr().err
 
 
-def test_an_older_programs_own_claims_record_is_not_enforced():
+def test_a_claims_record_is_enforced_even_if_no_handler_reads_it():
     text = "cell type Claims { n: Int } cell A { on f(req: Request) [user] { req.%s } }"
-    found = [Served(text % one, edition="2027").spec.exposure.claims for one in ("user", "claims")]
-    assert found == ["", "Claims"]
+    found = [Served(text % one).spec.exposure.claims for one in ("user", "claims")]
+    assert found == ["Claims", "Claims"]
 
 
 def test_a_claim_with_a_wire_name_has_only_that_name_in_tokens():

@@ -14,7 +14,7 @@ from tests.runtime.auth.served_programs import Served
 
 
 def result(text: str) -> object:
-    served = Served(text, edition=edition)
+    served = Served(text)
     return served.app.call("A", "run")
 
 
@@ -22,12 +22,12 @@ def test_a_handler_shadows_a_builtin_of_the_same_name() -> None:
     text = """
     cell A {
         on hash_password(p: String) { "mine " + p }
-        on run() { list(hash_password("x"), "y" |> hash_password, sign_out()) }
+        on run() { [hash_password("x"), "y" |> hash_password, sign_out()] }
     }
     cell B { on sign_out() { "of another cell" } }
     """
-    assert result(text, edition=None) == ["mine x", "mine y", "of another cell"]
-    program = load_text(text, edition=None).program
+    assert result(text) == ["mine x", "mine y", "of another cell"]
+    program = load_text(text).program
     assert program is not None
     assert check(program, Manifest()) == ()
 
@@ -35,11 +35,6 @@ def test_a_handler_shadows_a_builtin_of_the_same_name() -> None:
 def test_a_variable_shadows_a_late_builtin() -> None:
     assert result("cell A { on run() { let sign_in = x => x + 1  sign_in(1) } }") == 2
     assert result("cell A { on run() { let sign_out = 5  sign_out } }") == 5
-
-
-def test_text_in_braces_stays_text() -> None:
-    page = 'cell A { on run() { "<script>function f() {sign_out()}</script>" } }'
-    assert result(page, edition=None) == "<script>function f() {sign_out()}</script>"
 
 
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
@@ -50,16 +45,15 @@ def test_programs_can_shadow_every_late_builtin(name: str) -> None:
     text = f"""
     cell A {{
         on {name}(a: String, b: String) {{ "mine {{a}}{{b}}" }}
-        on run() {{ list({name}("x", "y"), "x" |> {name}("y"), "{{{name}(1, 2)}}") }}
+        on run() {{
+            let a = "1"
+            [{name}("x", "y"), "x" |> {name}("y"), "{{{name}(a, a)}}"]
+        }}
     }}
     """
-    assert result(text, edition=None) == ["mine xy", "mine xy", "mine 12"]
-    assert (
-        result(f"cell A {{ on run() {{ let {name} = x => x + 1  {name}(1) }} }}", edition=None) == 2
-    )
-    assert result(f"cell A {{ on run() {{ let {name} = 5  {name} + 1 }} }}", edition=None) == 6
-    page = f"{{{name}(1, 2)}}"
-    assert result(f'cell A {{ on run() {{ "{page}" }} }}', edition=None) == page
+    assert result(text) == ["mine xy", "mine xy", "mine 11"]
+    assert result(f"cell A {{ on run() {{ let {name} = x => x + 1  {name}(1) }} }}") == 2
+    assert result(f"cell A {{ on run() {{ let {name} = 5  {name} + 1 }} }}") == 6
 
 
 @pytest.mark.slow

@@ -68,16 +68,11 @@ def test_only_authenticated_clients_can_send(
     anyio.run(both)
 
 
-@pytest.mark.parametrize(
-    ("edition", "annotation", "is_told"),
-    [("2027", "", True), ("2028", "[events(placed)]", True), ("2028", "", False)],
-)
-def test_a_client_that_receives_events_is_told_of_a_gap(
-    edition, annotation, is_told, tmp_path, monkeypatch
-):
+@pytest.mark.parametrize(("annotation", "is_told"), [("[events(placed)]", True), ("", False)])
+def test_a_client_that_receives_events_is_told_of_a_gap(annotation, is_told, tmp_path, monkeypatch):
     monkeypatch.setenv("SOMA_DATA", str(tmp_path))
     source = f"cell A {{ on ws(text: String) {annotation} {{ emit placed(text) }} }}"
-    asgi, sent = AsgiApp(Served(source, edition=edition).spec), []
+    asgi, sent = AsgiApp(Served(source).spec), []
 
     async def receive():
         if sent:

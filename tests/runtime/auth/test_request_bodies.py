@@ -38,7 +38,7 @@ MEMBER = {"name": "Ann", "age": None, "news": False, "tags": []}
 
 @pytest.fixture(scope="module")
 def served():
-    return Served(PROGRAM, cors=("https://app.example", "*"), edition=None)
+    return Served(PROGRAM, cors=("https://app.example", "*"))
 
 
 def post(served, target, kind, body):

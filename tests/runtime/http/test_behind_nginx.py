@@ -174,7 +174,7 @@ def test_a_browser_logs_in_and_opens_a_websocket_over_tls(tmp_path: Path) -> Non
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="needs the command `chromium`")
-def test_a_bare_proxy_does_not_publish_the_dashboard_in_edition_2028(tmp_path: Path) -> None:
+def test_a_bare_proxy_does_not_publish_the_dashboard(tmp_path: Path) -> None:
     (tmp_path / "club.cell").write_text(CLUB)
     (tmp_path / "soma.toml").write_text('[package]\nname = "club"\n')
     with (

@@ -61,7 +61,7 @@ class Desk:
 @pytest.fixture
 def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
     """Return a function that runs a test against a server that dispatches jobs."""
-    spec = compile_text(SOURCE, path="till.cell", edition=None)
+    spec = compile_text(SOURCE, path="till.cell")
     made = {"ann": new_key("ann", ("operator",)), "bob": new_key("bob", ("clerk",))}
     (tmp_path / "keys").write_text("".join(f"{key.line()}\n" for _, key in made.values()))
     auth = {"keys": f"file:{tmp_path / 'keys'}"}

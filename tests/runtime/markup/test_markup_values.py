@@ -184,13 +184,11 @@ def test_html_without_interpolation_gets_no_warning(handler: str) -> None:
 
 
 def test_handlers_and_variables_shadow_the_markup_builtin() -> None:
-    program = "cell A { on markup(v: Int) { v + 1 } on f() { list(markup(1), 1 |> markup) } }"
-    assert codes(program, edition=None) == []
-    assert app_of(program, edition=None).call("A", "f", []) == [2, 2]
+    program = "cell A { on markup(v: Int) { v + 1 } on f() { [markup(1), 1 |> markup] } }"
+    assert codes(program) == []
+    assert app_of(program).call("A", "f", []) == [2, 2]
     variable = "cell A { on f() { let markup = x => x + 1 markup(1) } }"
-    assert app_of(variable, edition=None).call("A", "f", []) == 2
-    text = 'cell A { on f(v: Int) { "{markup(v)}" } }'
-    assert app_of(text, edition=None).call("A", "f", [1]) == "{markup(v)}"
+    assert app_of(variable).call("A", "f", []) == 2
 
 
 @pytest.mark.parametrize("content_type", ["text/xml; charset=utf-8", "application/rss+xml"])

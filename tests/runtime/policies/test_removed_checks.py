@@ -18,9 +18,9 @@ CONDUIT_REQUESTS = [
 ]
 
 
-def without(path, check, replacement, edition):
+def without(path, check, replacement):
     assert path.read_text().count(check) == 1
-    return Service(path.read_text().replace(check, replacement), edition)
+    return Service(path.read_text().replace(check, replacement))
 
 
 def assert_only_policies_stop(service, monkeypatch, *request):
@@ -34,7 +34,7 @@ def assert_only_policies_stop(service, monkeypatch, *request):
 
 @pytest.mark.parametrize("case", ROOM_CHECKS, ids=lambda case: case[0].strip())
 def test_rooms(case, monkeypatch):
-    service = without(ROOMS, *case[:2], "2027")
+    service = without(ROOMS, *case[:2])
     for request in (
         ("ann", "POST /orgs", {"org": "secret", "title": "secret"}),
         ("eve", "POST /orgs", {"org": "other", "title": "other"}),

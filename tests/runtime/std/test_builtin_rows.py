@@ -177,8 +177,7 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(edition):
+def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler():
     pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
     constants = [call for call in pure if "=>" not in call]
     source = "\n".join(
@@ -192,7 +191,7 @@ def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(ed
         }}"""
         for at, call in enumerate(constants)
     )
-    app = App(compile_text(source, edition=edition))
+    app = App(compile_text(source))
     for at, call in enumerate(constants):
         *defaults, constant = map(repr, app.call(f"A{at}", "given"))
         assert defaults == [constant] * 3, call

@@ -109,11 +109,6 @@ def test_markup_is_a_string_for_a_python_handler():
         assert app.call("A", "f", ["<"]) == "<p>&lt;</p>"
 
 
-def test_an_older_edition_still_ignores_the_third_argument_of_split():
-    app = App(compile_text('cell A { on f() { split("a=b=c", "=", 2) } }', edition="2027"))
-    assert app.call("A", "f") == ["a", "b", "c"]
-
-
 @pytest.mark.parametrize("name", ["shuffle", "pad_start", "pad_end", "media_type"])
 def test_a_handler_keeps_the_name_of_a_new_builtin(name):
     text = f"cell A {{ on {name}(a: Int, b: Int) {{ a + b }}\non f() {{ {name}(1, 2) }} }}"

@@ -1,4 +1,4 @@
-"""Enums, constraints, patches and results at each boundary, in each edition."""
+"""Enums, constraints, patches and results at each boundary."""
 
 import json
 from datetime import UTC, date, datetime
@@ -14,7 +14,6 @@ from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served
 from tests.support.commands import run_soma
 
-EDITIONS = pytest.mark.parametrize("edition", [None, "2027", "2028"])
 JSON = {"Content-Type": "application/json"}
 ID = "1b4e28ba-2fa1-41d2-883f-0016d3cca427"
 PROGRAM = """
@@ -54,17 +53,16 @@ cell A {
 
 
 @cache
-def served(edition):
-    return Served(PROGRAM, edition=edition)
+def served():
+    return Served(PROGRAM)
 
 
-def post(edition, target, body):
-    return served(edition).ask("POST", target, json.dumps(body), JSON)
+def post(target, body):
+    return served().ask("POST", target, json.dumps(body), JSON)
 
 
-@EDITIONS
-def test_wire_names_are_used_without_a_declared_type(edition):
-    ask = served(edition).ask
+def test_wire_names_are_used_without_a_declared_type():
+    ask = served().ask
     assert ask("GET", "/status").json == ["in_progress", '"in_progress"']
     assert ask("GET", "/status?status=open").json[0] == "open"
     assert (
@@ -72,89 +70,75 @@ def test_wire_names_are_used_without_a_declared_type(edition):
         == 'status: expected Status ("open", "in_progress"), got "OPEN"'
     )
     assert ask("GET", "/deny").json == {"status": "in_progress"}
-    app = served(edition).app
+    app = served().app
     with app.transaction() as transaction:
         app.A.publish("put", {"status": Variant("Status", "InProgress")})
         assert str(transaction.events[0].payload["status"]) == "in_progress"
 
 
-@EDITIONS
-def test_a_variant_with_fields_comes_back(edition):
-    sent = served(edition).ask("GET", "/shape").json
+def test_a_variant_with_fields_comes_back():
+    sent = served().ask("GET", "/shape").json
     structured = {"Box": {"w": 1, "inner": {"Label": ["a, b", 2]}}}
-    printed = "Box { w: 1,  inner: Label(a, b, 2) }"
-    assert sent == {"shape": structured if edition == "2028" else printed}
+    assert sent == {"shape": structured}
     for body in (sent, structured):
-        assert post(edition, "/shape", body).json == {"result": True}
+        assert post("/shape", body).json == {"result": True}
     for wrong in ("Box", "Label(a, b)", {"Empty": 1}, "Box { w: 1,  inner: " * 999 + " }"):
-        assert post(edition, "/shape", {"shape": wrong}).status == 422
+        assert post("/shape", {"shape": wrong}).status == 422
 
 
-def test_a_program_that_compares_a_sum_type_with_strings_keeps_them():
-    text = 'cell type Plan { variants { Paid } } cell A { on f(plan: Plan) { plan == "Paid" } }'
-    assert Served(text, edition=None).ask("GET", "/f/Paid").json == {"result": True}
-
-
-@EDITIONS
-def test_every_error_has_its_path_and_their_number_is_bounded(edition):
-    fields = post(edition, "/many", [{"title": "", "status": 1}, {"x": 1}]).json["fields"]
+def test_every_error_has_its_path_and_their_number_is_bounded():
+    fields = post("/many", [{"title": "", "status": 1}, {"x": 1}]).json["fields"]
     assert [one["field"] for one in fields] == [
         "items.0.title",
         "items.0.status",
         "items.1.x",
         "items.1.title",
     ]
-    assert len(post(edition, "/many", [{}] * 5000).json["fields"]) == MAX_PROBLEMS
-    error = post(edition, "/parse", {"text": '[{"title": "a"}, {}]'}).json["error"]
+    assert len(post("/many", [{}] * 5000).json["fields"]) == MAX_PROBLEMS
+    error = post("/parse", {"text": '[{"title": "a"}, {}]'}).json["error"]
     assert error == "from_json: [1].title: expected String, got nothing"
-    assert "line 2" in post(edition, "/parse", {"text": "[\nx]"}).json["error"]
+    assert "line 2" in post("/parse", {"text": "[\nx]"}).json["error"]
 
 
-@EDITIONS
-def test_a_patch_tells_absent_from_null(edition):
+def test_a_patch_tells_absent_from_null():
     for change in ({}, {"note": None}, {"status": "open"}):
-        assert post(edition, "/patch", change).json == change
-    assert post(edition, "/patch", {"title": None}).status == 422
-    assert served(edition).ask("POST", "/patch", "note=x").json == {"note": "x"}
+        assert post("/patch", change).json == change
+    assert post("/patch", {"title": None}).status == 422
+    assert served().ask("POST", "/patch", "note=x").json == {"note": "x"}
 
 
-@EDITIONS
-def test_only_2028_has_strict_json(edition):
+def test_json_is_strict():
     for body in ({"title": 7}, {"title": "t", "_type": "Profile"}):
-        assert post(edition, "/put", body).status == (422 if edition == "2028" else 200)
+        assert post("/put", body).status == 422
 
 
-@EDITIONS
-def test_a_response_has_only_declared_fields(edition):
+def test_a_response_has_only_declared_fields():
     user = {"name": "a", "hash": "h", "error": "h", "friends": [{"name": "b", "hash": "h"}]}
     for answer in (
-        post(edition, "/reply", {"status": 201, "body": user}),
-        post(edition, "/batches", {"body": user}),
+        post("/reply", {"status": 201, "body": user}),
+        post("/batches", {"body": user}),
     ):
         assert answer.json["friends"][0]["name"] == "b"
         assert '"h"' not in answer.body
     for other in ([user], json.dumps(user), {"friends": [], "hash": "h"}):
-        assert "hash" not in post(edition, "/reply", {"status": 200, "body": other}).body
-    assert post(edition, "/reply", {"status": 404, "body": {"why": 1}}).json == {"why": 1}
+        assert "hash" not in post("/reply", {"status": 200, "body": other}).body
+    assert post("/reply", {"status": 404, "body": {"why": 1}}).json == {"why": 1}
 
 
-def test_a_wrong_result_is_rolled_back_only_in_2028():
+def test_a_wrong_result_is_rolled_back():
     body, strict = {"status": 200, "body": {"error": "no"}}, Served(PROGRAM)
     assert strict.ask("POST", "/reply", json.dumps(body)).status == 500
     assert strict.ask("GET", "/count").json == {"result": 0}
-    assert post("2027", "/reply", body).json == {"error": "no"}
 
 
-@EDITIONS
-def test_endpoints_by_name_and_replays_are_restricted_too(edition):
-    ask = Served("cell type P { a: Int } cell A { on f(x: Any) -> P { x } }", edition=edition).ask
+def test_endpoints_by_name_and_replays_are_restricted_too():
+    ask = Served("cell type P { a: Int } cell A { on f(x: Any) -> P { x } }").ask
     for headers in ({}, *[{"Idempotency-Key": "k"}] * 2):
         assert ask("POST", "/f", '{"a": 1, "b": 2}', headers).json == {"a": 1}
 
 
-@EDITIONS
-def test_forms_and_queries(edition):
-    ask = served(edition).ask
+def test_forms_and_queries():
+    ask = served().ask
     for target in ("/login", "/token"):
         assert ask("POST", target, "username=u&password=p&grant_type=password&aud=x").status == 200
         assert ask("POST", target, "username=u&password=p&pasword=q").status == 422
@@ -167,10 +151,9 @@ def test_forms_and_queries(edition):
         assert ask("GET", f"/search?tag={tag}").json == [tag]
 
 
-@EDITIONS
-def test_typed_csv(edition):
+def test_typed_csv():
     def read(text):
-        return served(edition).ask("POST", "/lines", text, {"Content-Type": "text/csv"}).json
+        return served().ask("POST", "/lines", text, {"Content-Type": "text/csv"}).json
 
     assert read("Unit Price;count\n1.250;\n0.5;2\n")[0] == {
         "unit_price": "1.250",

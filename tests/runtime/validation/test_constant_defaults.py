@@ -221,14 +221,13 @@ def test_a_negative_decimal_keeps_its_digits():
     assert Service(source).app.call("A", "run") == ["-19.90"] * 3
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
 @pytest.mark.parametrize(
     "value", ["Circle(SIZE)", "Undeclared { a: 1 }", 'sort_by([{ a: "9" }, { a: "10" }], "a")']
 )
-def test_a_default_follows_the_edition(edition, value):
+def test_a_default_equals_its_constant(value):
     source = f"""{SHARED}const C = {value}
         cell A {{ on given(x: Any = C) {{ [x, C] }} }}"""
-    app = App(compile_text(source, edition=edition))
+    app = App(compile_text(source))
     default, constant = app.call("A", "given")
     assert repr(default) == repr(constant)
 

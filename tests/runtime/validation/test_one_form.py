@@ -33,16 +33,15 @@ cell A {
 """
 ADDRESS = {"city": "B", "zip": None, "geo": {"lat": 1.0, "note": None}}
 WRITERS = {
-    "the same program": (RECORDS, "2028"),
-    "a program that stores incomplete rows": (RECORDS, "2027"),
-    "a program with fewer fields": (RECORDS.replace(", note: String?", ""), "2028"),
-    "a program with more fields": (RECORDS.replace("lat: Float", "lat: Float, x: Int?"), "2028"),
+    "the same program": RECORDS,
+    "a program with fewer fields": RECORDS.replace(", note: String?", ""),
+    "a program with more fields": RECORDS.replace("lat: Float", "lat: Float, x: Int?"),
 }
 
 
 @pytest.mark.parametrize("writer", WRITERS)
 def test_equal_records_are_equal(writer, tmp_path):
-    before = Service(WRITERS[writer][0], data=tmp_path, edition=WRITERS[writer][1])
+    before = Service(WRITERS[writer], data=tmp_path)
     assert before.post("/create", {}).status == 200
     before.app.close()
     after = Service(RECORDS, data=tmp_path)

@@ -11,7 +11,6 @@ from somart import SomaError, ops, std
 from somart.core.storage.legacy_index_keys import index_key
 from somart.core.storage.value_codec import decode, encode, storable
 from somart.core.values.json_codec import json_bytes
-from tests.support.programs import with_edition
 
 DECIMALS = st.builds(
     lambda digits, exponent: std.decimal(f"{digits}e{exponent}"),
@@ -67,9 +66,8 @@ def test_builtins():
 
 @pytest.fixture
 def output_of(soma_on):
-    def run(source, *arguments, edition=True):
-        manifest = with_edition('[package]\nname = "a"\n', "2027" if edition else None)
-        return soma_on(source, "run", *arguments, manifest=manifest).output.strip()
+    def run(source, *arguments):
+        return soma_on(source, "run", *arguments).output.strip()
 
     return run
 
@@ -81,9 +79,8 @@ def test_literals_and_json_numbers_keep_their_digits(output_of):
     assert output == '[{"price": 0.30000000000000000001, "weight": 0.5}, 0.200000000000000000000]'
 
 
-def test_an_earlier_program_still_gets_floats(output_of):
+def test_an_optional_decimal_argument_is_a_decimal(output_of):
     source = "cell A { on f(price: Decimal?) { type_of(price) } }"
-    assert output_of(source, "f", "1.5", edition=False) == "Float"
     assert output_of(source, "f", "1.5") == "Decimal"
 
 

@@ -32,7 +32,7 @@ CELL = """cell Shop {{
 
 
 def diagnostics(source):
-    loaded = load_text(source, edition=edition)
+    loaded = load_text(source)
     return loaded.diagnostics or check(loaded.program, Manifest())
 
 
@@ -90,8 +90,7 @@ def test_a_mistake_is_reported_once_in_the_words_of_the_source(body, more, code,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_the_new_words_remain_names(edition):
+def test_the_new_words_remain_names():
     source = """cell Shop {
         on workflow(step: Int, until: Int) {
             let abort = { step, until }
@@ -101,7 +100,7 @@ def test_the_new_words_remain_names(edition):
             step
         }
     }"""
-    with TestApp(spec_of(source, edition), None) as app:
+    with TestApp(spec_of(source), None) as app:
         assert app.Shop.workflow(2, 3) == 4
 
 

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.frontend.editions import edition_of
 from tests.support.paths import ROOT
 from tests.support.programs import build_package
 from tests.support.soak_cases import ci_keeps
@@ -55,7 +54,6 @@ def test_examples_meet_the_sizes_in_the_paper(name: str, lines: int) -> None:
 def test_an_example_is_complete(name: str) -> None:
     folder = ROOT / "examples" / name
     assert {"app.cell", "soma.toml", "README.md"} <= {path.name for path in folder.iterdir()}
-    assert edition_of(app(name)) == (None if name.endswith("-paper") else "2028")
 
 
 @pytest.mark.parametrize("name", EXAMPLES + OLDER)
@@ -65,9 +63,6 @@ def test_it_checks_without_errors(name: str, capsys: pytest.CaptureFixture[str])
     assert "error" not in out.replace("no errors", "")
     if name.endswith(("/jobqueue", "/pricing", "pricing-paper")):  # `shard` under `strong`
         assert (err.count("warning:"), err.endswith("soma explain A166\n")) == (1, True)
-    elif "proven" in out:  # without an edition
-        assert err.startswith('note: a budget or cost that is called "proven" is an estimate')
-        assert err.count("\n") == 1
     else:
         assert err == ""
 
