@@ -63,7 +63,7 @@ def test_a_remote_client_gets_a_fixed_text_and_the_id_of_a_log_line(client, caps
 
 
 def test_local_errors_and_deliberate_rejections_keep_their_messages():
-    site = serve(edition=edition)
+    site = serve()
     assert b"row-1" in get(site, "/fail").body
     assert get(site, "/busy", False).body == b'{"error": "closed for today"}'
 
@@ -125,6 +125,6 @@ def test_urls_lose_their_secrets(path, shown):
 
 
 def test_the_banner_says_who_sees_error_details(capsys):
-    site = serve(edition=edition)
+    site = serve()
     banner(site.log, site.app, site.app.spec.all_cells[0], ServeOptions(), 8080, "none")
     assert "error details: shown to" in capsys.readouterr().err

@@ -1,11 +1,8 @@
 """Programs and the output that the language specification requires.
 
 Each `cases/<area>/<name>.cell` has a `<name>.toml` that lists commands to run in order in one
-directory, and their expected results. A command is `run`, `test`, `check`, `parse`, `describe`,
-`props` or `serve` with its arguments. The file name is inserted after the command.
-
-The specification describes programs without an edition. Each case also runs in the latest edition,
-where only the behaviours that `differences.toml` lists for it may change its results.
+directory, and their expected results. A command is `run`, `test`, `check`, `verify`, `fix` or
+`serve` with its arguments. The file name is inserted after the command.
 """
 
 from __future__ import annotations
@@ -18,24 +15,13 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 
-from somac.autofix.edition_upgrade import with_edition
 from somac.cli.commands import invoke
-from somart.core.base.editions import LATEST, behaviours_of
 
 CASES = Path(__file__).parent / "cases"
-DIFFERENCES = tomllib.loads(CASES.with_name("differences.toml").read_text(encoding="utf-8"))
 PROCESS_SECONDS = 30
-MAIN = """
-import runpy
-from somart.core.base.editions import LATEST, behaviours_of
-vars(behaviours_of(LATEST)).update({})
-runpy.run_module("somac", run_name="__main__")
-"""
-WITHOUT_FILE = {"props", "explain"}
 
 
 @dataclass(frozen=True)
@@ -59,81 +45,39 @@ def collect() -> list[Any]:
     return found
 
 
-@pytest.fixture
-def run_case(tmp_path_factory, monkeypatch, capsys):
-    """Return a function that checks a case in a new directory, with some behaviours turned off."""
+@pytest.mark.parametrize(("path", "expected"), collect())
+def test_case(path, expected, tmp_path, monkeypatch, capsys):
+    folder = tmp_path / "case"
+    write_case(path, expected, folder)
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    for run in expected["run"]:
+        command, *arguments = run["args"]
+        argv = [command, path.name, *arguments]
+        if command == "serve":
+            from tests.system.conformance.serving_cases import check_served
 
-    def check(path, expected, edition, without=()):
-        folder = tmp_path_factory.mktemp("case")
-        write_case(path, expected, edition, folder)
-        monkeypatch.chdir(folder)
-        monkeypatch.setenv("SOMA_CACHE_DIR", str(folder.with_suffix(".cache")))
-        disabled = dict.fromkeys(without, False)
-        capsys.readouterr()
-        with patch.dict(vars(behaviours_of(LATEST)), disabled):
-            for run in expected["run"]:
-                argv = command_line(run["args"], path.name)
-                if argv[0] == "serve":
-                    from tests.system.conformance.serving_cases import check_served
-
-                    check_served(argv, run["request"], folder)
-                elif run.get("process"):
-                    compare(run, in_own_process(argv, folder, disabled))
-                else:
-                    code = invoke(argv)
-                    compare(run, Outcome(*capsys.readouterr(), code))
-
-    return check
+            check_served(argv, run["request"], folder)
+        elif run.get("process"):
+            compare(run, in_own_process(argv, folder))
+        else:
+            code = invoke(argv)
+            compare(run, Outcome(*capsys.readouterr(), code))
 
 
-every_case = pytest.mark.parametrize(("path", "expected"), collect())
-
-
-@every_case
-def test_case(run_case, path, expected):
-    run_case(path, expected, None)
-
-
-@every_case
-def test_case_in_the_latest_edition(run_case, path, expected):
-    differences = DIFFERENCES.get(path.parent.name, {}).get(path.stem, [])
-    run_case(path, expected, LATEST, without=differences)
-    if differences:
-        with pytest.raises(AssertionError) as difference:
-            run_case(path, expected, LATEST)
-        assert "internal error" not in str(difference.value)
-
-
-def test_differences_name_cases_and_behaviours():
-    for area, cases in DIFFERENCES.items():
-        for name, behaviours in cases.items():
-            assert (CASES / area / f"{name}.cell").exists()
-            assert set(behaviours) <= vars(behaviours_of(LATEST)).keys()
-
-
-def write_case(path: Path, expected: dict[str, Any], edition: str | None, folder: Path) -> None:
-    """Write the program of a case, its other files, and the edition."""
+def write_case(path: Path, expected: dict[str, Any], folder: Path) -> None:
+    """Write the program of a case and its other files into a new folder."""
+    folder.mkdir()
     (folder / path.name).write_bytes(path.read_bytes())
-    files = dict(expected.get("files", {}))
-    if edition:
-        manifest = files.get("soma.toml", f'[package]\nname = "{path.stem}"\n')
-        files["soma.toml"] = with_edition(manifest, edition)
-    for name, text in files.items():
+    for name, text in expected.get("files", {}).items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text, encoding="utf-8")
 
 
-def command_line(args: list[str], file_name: str) -> list[str]:
-    """Return `args` with the file name inserted after the command."""
-    if args[0] in WITHOUT_FILE:
-        return list(args)
-    return [args[0], file_name, *args[1:]]
-
-
-def in_own_process(argv: list[str], folder: Path, behaviours: dict[str, bool]) -> Outcome:
+def in_own_process(argv: list[str], folder: Path) -> Outcome:
     """Run a command as a subprocess."""
     done = subprocess.run(
-        [sys.executable, "-c", MAIN.format(behaviours), *argv],
+        [sys.executable, "-m", "somac", *argv],
         cwd=folder,
         capture_output=True,
         encoding="utf-8",
