@@ -12,13 +12,14 @@ import tempfile
 import time
 from pathlib import Path
 from urllib.error import HTTPError
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 from figures import Figure, print_table
 from serving import started
 
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 
 LOOKS = 8
 AT_ONCE = 1_000
@@ -48,8 +49,10 @@ def fill(folder: Path, entities: int, transitions: int) -> None:
 
 def ask(port: int, page: str) -> tuple[float, bytes]:
     """Return the latency in milliseconds and the response body."""
+    url = f"http://127.0.0.1:{port}/__soma/{page}"
+    request = Request(url, headers={TOKEN_HEADER: dashboard_token()})
     begin = time.perf_counter()
-    with urlopen(f"http://127.0.0.1:{port}/__soma/{page}", timeout=60) as answer:
+    with urlopen(request, timeout=60) as answer:
         body = answer.read()
     return (time.perf_counter() - begin) * 1000, body
 

@@ -20,6 +20,8 @@ from typing import Any
 
 from serving import Server, started
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+
 CLIENTS = 4
 SAMPLE_SECONDS = 2
 USUAL_SAMPLES = 5
@@ -45,7 +47,9 @@ AFTER = PROGRAM.format(
 
 
 def get(server: Server, path: str) -> Any:
-    with urllib.request.urlopen(f"http://127.0.0.1:{server.port}{path}", timeout=60) as response:
+    url = f"http://127.0.0.1:{server.port}{path}"
+    request = urllib.request.Request(url, headers={TOKEN_HEADER: dashboard_token()})
+    with urllib.request.urlopen(request, timeout=60) as response:
         return json.load(response)
 
 
@@ -73,7 +77,6 @@ def wait_until_ready(server: Server) -> None:
 
 
 def measure(folder: Path, rows: int) -> dict[str, list[dict[str, float]]]:
-    (folder / "soma.toml").write_text('[package]\nname = "backfill"\nedition = "2027"\n')
     program, samples = folder / "app.cell", defaultdict(list)
     command = [sys.executable, "-m", "somac", "serve", str(program), "-p", "PORT", "--quiet"]
     command += ["--data", str(folder / "data")]

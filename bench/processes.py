@@ -21,6 +21,8 @@ from typing import Any
 
 from serving import cpu_seconds, free_port
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+
 HERE = Path(__file__).resolve().parent
 LIMIT_SECONDS = 150
 """Maximum lifetime of a server, even if the benchmark crashes."""
@@ -134,7 +136,9 @@ def node_port() -> int:
 
 def status(port: int) -> dict[str, Any]:
     """Fetch a node's `/__soma/cluster`. Raises OSError."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/__soma/cluster", timeout=2) as answer:
+    url = f"http://127.0.0.1:{port}/__soma/cluster"
+    request = urllib.request.Request(url, headers={TOKEN_HEADER: dashboard_token()})
+    with urllib.request.urlopen(request, timeout=2) as answer:
         found: dict[str, Any] = json.load(answer)
         return found
 

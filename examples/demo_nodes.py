@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import secrets
 import socket
 import subprocess
 import sys
@@ -15,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 START_SECONDS = 30
+DASHBOARD_TOKEN = secrets.token_urlsafe()  # `/__soma/cluster` requires it
 
 
 def step(text: str) -> None:
@@ -65,8 +68,9 @@ class Node:
         command = [sys.executable, "-m", f"dist.{package}", *words]
         print("$ python " + " ".join(command[1:]), flush=True)
         self._log = self.data.with_name(f"{data}.log")
+        environment = {**os.environ, "SOMA_DASHBOARD_TOKEN": DASHBOARD_TOKEN}
         with self._log.open("ab") as log:
-            self.process = subprocess.Popen(command, cwd=folder, stderr=log)
+            self.process = subprocess.Popen(command, cwd=folder, env=environment, stderr=log)
 
     def wait_ready(self) -> None:
         """Raises SystemExit, with the log, when the node does not get ready."""
@@ -92,7 +96,9 @@ class Node:
     def call(self, path: str, body: dict[str, Any] | None = None) -> Any:
         """The JSON that comes back. Raises OSError for anything but success."""
         data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(self.url + path, data=data, timeout=10) as answer:
+        headers = {"Soma-Dashboard-Token": DASHBOARD_TOKEN}
+        request = urllib.request.Request(self.url + path, data, headers)
+        with urllib.request.urlopen(request, timeout=10) as answer:
             return json.loads(answer.read())
 
     def kill(self) -> None:

@@ -19,6 +19,7 @@ cell A {
     on take(text: String) { [text] }
     on save(data: Map) { [data] }
     on names(all: List<String>) { [len(all)] }
+    on prices(all: List<Decimal>) { [len(all)] }
     on one(x: Any) { [x] }
     on enrol(member: Member) { [member] }
     on form(name: String, age: Int?, size: Int = 3, news: Bool, note: String?) {
@@ -114,7 +115,7 @@ def test_blank_and_unticked_controls(served):
         ("/take", "text/plain; charset=punycode", "a", 400, "punycode"),
         ("/number", JSON, '{"n": ' + "9" * 4001 + "}", 400, "digits"),
         ("/take", FORM, "a=&" * 10_001, 413, "10000 fields"),
-        ("/names", JSON, "[" + "1.5," * 50_000 + "1]", 413, "too many values"),
+        ("/prices", JSON, "[" + "1.5," * 50_000 + "1]", 413, "too many values"),
         ("/take", FORM, "text=" + "%" * 33, 400, "%25"),
         ("/take", MULTIPART, multipart(*[(b'name="a"', b"")] * 2001), 413, "2000 fields"),
         ("/take", MULTIPART, multipart(*[(b"a=b;" * 900, b"")] * 80), 413, "headers"),

@@ -143,6 +143,7 @@ def test_the_command_line_may_omit_optional_parameters(
 ) -> None:
     file = tmp_path / "shop.cell"
     file.write_text(SHOP)
+    (tmp_path / "soma.toml").write_text('[webhooks.github]\nsecret = "env:HOOK"\n')
     for words, printed in (
         (["find"], '[null, 20, ""]'),
         (["find", "tea", "5"], '["tea", 5, ""]'),

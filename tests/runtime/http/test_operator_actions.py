@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from somart.core.base.dashboard_token import dashboard_token
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.servers.application import SiteOptions
@@ -40,7 +41,7 @@ class Desk:
         self.keys = keys
 
     async def state(self) -> Any:
-        return await self.client.json("GET", "/__soma/state")
+        return await self.client.json("GET", f"/__soma/state?token={dashboard_token()}")
 
     async def until(self, holds: Callable[[Any], bool]) -> Any:
         """Poll until the state satisfies `holds`, and return it. `run` sets the timeout."""

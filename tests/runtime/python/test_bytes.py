@@ -45,7 +45,7 @@ def run(tmp_path: Path):
         ('bytes("a") < bytes("b")', True),
         ('let b = bytes("hi")  "{b}"', "aGk="),
         ('type_of(bytes(""))', "Bytes"),
-        ('if bytes("") { 1 } else { 2 }', 2),
+        ('len(bytes(""))', 0),
         ('sha256(bytes("a")) == sha256("a")', True),
         ('base64_encode(bytes("00ff", "hex"))', "AP8="),
         ('to_json(list(bytes("hi")))', '["aGk="]'),

@@ -53,7 +53,6 @@ def test_function_arguments_and_results_are_copied(open_program: Open) -> None:
     ("declared", "returns", "given", "found"),
     [
         ("Int", "Float", 3, 3.0),
-        ("Int", "String", 3, "3"),
         ("List<Int>", "List<Int>", [1, 2.0], [1, 2]),
         ("Int?", "Int?", None, None),
         ("Map", "", {}, {"seen": True}),
@@ -77,6 +76,7 @@ def test_lossless_conversions_are_applied(
             [{"a": "b"}],
             "MODULE:echo has yielded \"b\" at [0]['a'], and f() declares Int",
         ),
+        ("Int", "String", 3, "MODULE:echo has yielded 3, and f() declares String"),
         ("Int?", "Int", None, "MODULE:echo has yielded null, and f() declares Int"),
     ],
 )

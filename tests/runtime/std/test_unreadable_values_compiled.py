@@ -16,7 +16,7 @@ PROGRAM = """cell A {
     on page(n: Any) { rows.keys |> top(n) }
     on missing() { page(()) }
     on load() {
-        each 2 line in "{\\"id\\": 1}\\n{\\"id\\": 2}\\n{\\"id\\": " {
+        each 2 line in "{\\"id\\": 1}\\n{\\"id\\": 2}\\n{{}}" {
             let row = from_json(line)
             rows.set(row.id, row)
         }
