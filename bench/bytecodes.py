@@ -55,17 +55,19 @@ def count(call):
     return total
 
 
-def start(program):
-    """Return an app of a program without its `scale` sections."""
+def start(program, slots="[persistent]"):
+    """Return an app of a program without its `scale` sections, and with these slot properties."""
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(program.parent, folder, dirs_exist_ok=True)
         for file in Path(folder).rglob("*.cell"):
-            file.write_text(re.sub(r"scale \{.*\}", "", file.read_text()))
+            source = re.sub(r"scale \{.*\}", "", file.read_text())
+            file.write_text(source.replace("[persistent]", slots))
         return App(load_compiled(str(Path(folder, program.name))).spec())
 
 
 def transactions():
-    app = start(HERE / "tpcc" / "tpcc.cell")
+    # With shared slots, each `app.call` would also count the start of an event loop.
+    app = start(HERE / "tpcc" / "tpcc.cell", slots="[persistent, local]")
     sizes = SimpleNamespace(warehouses=1, items=100, customers=30)
     for table, rows in workload.Population(sizes).rows.items():
         names = workload.COLUMNS[table].split()

@@ -115,7 +115,7 @@ def test_blank_and_unticked_controls(served):
         ("/take", "text/plain; charset=punycode", "a", 400, "punycode"),
         ("/number", JSON, '{"n": ' + "9" * 4001 + "}", 400, "digits"),
         ("/take", FORM, "a=&" * 10_001, 413, "10000 fields"),
-        ("/prices", JSON, "[" + "1.5," * 50_000 + "1]", 413, "too many values"),
+        ("/prices", JSON, "[" + "1.5," * 200_000 + "1]", 413, "too many values"),
         ("/take", FORM, "text=" + "%" * 33, 400, "%25"),
         ("/take", MULTIPART, multipart(*[(b'name="a"', b"")] * 2001), 413, "2000 fields"),
         ("/take", MULTIPART, multipart(*[(b"a=b;" * 900, b"")] * 80), 413, "headers"),
