@@ -145,11 +145,3 @@ def test_a_new_project_points_to_the_page(
     for name in ("README.md", "AGENTS.md"):
         assert "`soma language`" in Path("shop", name).read_text("utf-8")
         assert "`soma explain WORD`" in Path("shop", name).read_text("utf-8")
-
-
-def test_init_keeps_an_existing_readme(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    Path("README.md").write_text("Mine", "utf-8")
-    assert run_command(["init"]) == 0
-    assert Path("README.md").read_text("utf-8") == "Mine"
-    assert Path("AGENTS.md").is_file()

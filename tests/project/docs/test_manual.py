@@ -65,7 +65,7 @@ def test_a_topic_has_a_section(topic: str) -> None:
 
 
 def problems(text: str, folder: Path) -> list[str]:
-    """Return the errors and deprecations of a program under edition 2028."""
+    """Return the errors and deprecations of a program."""
     loaded = load_text(text, str(folder / "page.cell"))
     settings = '[auth.jwt]\nsecret = "env:S"\n[auth.login.corp]\nissuer = "i"\nclient_id = "c"'
     settings += '\n[webhooks.stripe]\nsecret = "env:S"'
@@ -79,7 +79,7 @@ def test_an_older_form_is_a_problem(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
+def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None:
     programs = {
         f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))

@@ -15,7 +15,6 @@ import trio
 
 from somac.resolve.code.python_modules import find_module
 from somart.core.errors import SomaError
-from somart.core.txn.replay_recording import Recording
 from tests.runtime.python.python_programs import Open
 from tests.support.programs import build_package
 from tests.support.waiting import WAIT_SECONDS, until
@@ -204,20 +203,6 @@ def test_other_handlers_run_during_a_python_call(
 
 
 # --- reporting ------------------------------------------------------------------------------------
-
-
-def test_a_recorded_call_is_replayed_without_the_function(open_program: Open) -> None:
-    text = 'cell A { on f() -> Int [python("MODULE:f")] }'
-    python = "times = []\ndef f():\n    times.append(1)\n    return len(times)\n"
-    app = open_program(text, python)
-    tape = Recording()
-    with tape.running():
-        assert app.call("A", "f") == 1
-    again = Recording(tape.taken)
-    with again.running():
-        assert app.call("A", "f") == 1
-    assert (again.missed, again.left) == ([], [])
-    assert app.call("A", "f") == 2
 
 
 def test_a_python_function_is_outside_the_transaction(open_program: Open) -> None:

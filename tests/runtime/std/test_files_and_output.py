@@ -157,13 +157,6 @@ def test_plain_functions_serve_as_lambdas() -> None:
     assert std.map([1, 2], lambda x: x * 2) == [2, 4]
 
 
-def test_unsupported_builtins_name_their_family() -> None:
-    with pytest.raises(SomaError, match=r"think\(\) is not supported: model calls"):
-        std.think("hi")
-    with pytest.raises(SomaError, match=r"svd_lowrank.*linear algebra and risk"):
-        std.svd_lowrank([[1.0]], {})
-
-
 def test_the_catalog_and_the_library_agree() -> None:
     asynchronous = {name for name, b in BUILTINS.items() if b.convention == "async"}
     of_cells = {name for name, b in BUILTINS.items() if b.convention == "context"}

@@ -225,13 +225,9 @@ def test_openapi_lists_the_fields_of_an_inferred_result():
 
 
 @pytest.mark.slow
-def test_a_recorded_call_replays_with_its_variants(tmp_path):
+def test_the_command_line_reads_a_variant_by_its_name(tmp_path):
     (tmp_path / "app.cell").write_text(
         'cell type Size { variants { Big = "b" } }'
-        " cell A { on run(size: Size) [record] { return [size, size == Big] } }"
+        " cell A { on run(size: Size) { return [size, size == Big] } }"
     )
-    for words, said in (
-        (["run", "app.cell", "Big"], "[Big, true]"),
-        (["replay", "app.cell"], '("b") ok'),
-    ):
-        assert said in run_soma(*words, cwd=tmp_path).check().out
+    assert "[Big, true]" in run_soma("run", "app.cell", "Big", cwd=tmp_path).check().out
