@@ -1,6 +1,5 @@
 """The public names of `somart`, for generated packages and Python programs."""
 
-from .compat import RENAMED_NAMES
 from .core import ops, std
 from .core.backends.sqlite.engine import StandaloneEngine
 from .core.base.data_files import read_constants
@@ -14,7 +13,6 @@ from .core.errors import (
     type_error,
     undefined_function,
     undefined_variable,
-    unsupported,
     wrong_arity,
 )
 from .core.executor.app import App, current_app
@@ -29,10 +27,6 @@ from .core.model.program_spec import (
     InvariantInfo,
     ManifestSpec,
     Prop,
-    RuntimeConnect,
-    RuntimeEmit,
-    RuntimeEntry,
-    RuntimeStart,
     ScaleSpec,
     ServeSpec,
     SettingSpec,
@@ -94,10 +88,6 @@ __all__ = [
     "RulePart",
     "RuleRead",
     "RuleSpec",
-    "RuntimeConnect",
-    "RuntimeEmit",
-    "RuntimeEntry",
-    "RuntimeStart",
     "ScaleSpec",
     "ServeSpec",
     "SettingSpec",
@@ -142,8 +132,5 @@ __all__ = [
     "type_error",
     "undefined_function",
     "undefined_variable",
-    "unsupported",
     "wrong_arity",
 ]
-
-globals().update({old: globals()[new] for old, new in RENAMED_NAMES.items()})

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import under_edition
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
@@ -15,10 +14,8 @@ from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
-from .contracts.memory_budget import check_budget, check_program_budget
-from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
-from .contracts.promise_checks import check_checkers, check_custom, check_promises
+from .contracts.promise_checks import check_promises
 from .contracts.settings import check_settings
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
@@ -39,21 +36,21 @@ from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
-from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
 from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
-from .names.unknown_annotations import check_annotations, check_definitions
+from .names.unknown_annotations import check_annotations
 from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
+from .severity import graded
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
 from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
 from .storage.query_costs import check_queries
-from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
+from .storage.scale import check_program_scale, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.streamed_files import check_streamed_files
 from .storage.unique_constraints import check_unique
@@ -66,7 +63,7 @@ from .types.literal_types import check_values
 from .types.sum_types import check_sum_types
 from .types.time_units import check_time_units
 from .types.type_advice import check_type_misuse
-from .types.type_errors import check_optional_chaining, with_type_errors
+from .types.type_errors import with_type_errors
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
@@ -101,20 +98,13 @@ CELL_PASSES: tuple[CellPass, ...] = (
     check_annotations,
     check_children,
     check_determinism,
-    check_cost,
-    check_models,
     check_faces,
     check_promises,
-    check_custom,
     check_scale,
-    check_agent,
-    check_budget,
 )
 
 PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_verify_config,
-    check_definitions,
-    check_checkers,
     check_types,
     check_constraints,
     check_former_names,
@@ -127,7 +117,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_workflows,
     check_single_shard,
     check_program_scale,
-    check_program_budget,
     check_unshared_cells,
     check_id_uses,
     check_streamed_files,
@@ -160,7 +149,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_type_misuse,
     check_confusable_syntax,
     check_state_comparisons,
-    check_optional_chaining,
     check_ambiguous_names,
     check_visibility,
     check_helper_calls,
@@ -172,7 +160,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_tenant,
     check_read_policies,
     check_settings,
-    check_exposure,
 )
 
 
@@ -227,8 +214,8 @@ class Checker:
         if is_complete and context.warns:
             lost = without_listed_names(context, lost_types(program))
         reported = without_consequences(with_type_errors(reported, context, lost), context)
-        reported = [under_edition(d, program.edition) for d in reported]
-        traps = (under_edition(d, program.edition) for d in unreported_traps(reported, context))
+        reported = [graded(d) for d in reported]
+        traps = (graded(d) for d in unreported_traps(reported, context))
         in_steps = worded_in_steps(program, (*reported, *traps))
         worded = (
             without_tenant_handlers(program, with_written_names(program, d)) for d in in_steps
@@ -243,13 +230,3 @@ def _run_passes(context: CheckContext) -> Iterator[Diagnostic]:
         yield from check_cell(cell, context)
     for find in PROGRAM_PASSES:
         yield from find(context)
-
-
-def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
-    """Return the errors that keep a program with an edition from running. From 2028, all do."""
-    if program.has.checked_before_run:
-        diagnostics = check(program, manifest, warns=False)
-        return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
-    context = CheckContext(program, manifest)
-    found = (*check_interpolations(context), *check_ambiguous_names(context))
-    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))

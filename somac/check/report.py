@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ..frontend.diagnostic_renderer import render
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import MANIFEST
+from ..frontend.manifest_file import MANIFEST
 from ..frontend.source import NOWHERE, Source
 
 _UNREADABLE_MANIFEST = "E270"
@@ -20,12 +20,6 @@ def line(diagnostic: Diagnostic) -> str:
     if diagnostic.has_own_label:
         return diagnostic.message
     return f"{diagnostic.severity.value}: {diagnostic.message}"
-
-
-def text_report(diagnostics: Sequence[Diagnostic]) -> str:
-    """Return the short report: warnings and notes, then errors, then the summary line."""
-    lines = [text for d in _errors_last(diagnostics) for text in (line(d), *d.notes)]
-    return "\n".join([*lines, _summary_line(diagnostics), ""])
 
 
 def full_report(diagnostics: Sequence[Diagnostic], footer: str = "", colour: bool = False) -> str:

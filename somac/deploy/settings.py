@@ -12,7 +12,6 @@ from somart.core.base.units import SIZE_UNITS, format_exactly
 from somart.core.http.auth.secrets import variables_in
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
-from ..check.contracts.memory_budget import size_in_bytes
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.declarations.settings import setting_text
@@ -23,6 +22,7 @@ from ..resolve.annotations.scale_settings import (
     is_shared_slot,
     program_entries,
     scale_of,
+    size_in_bytes,
 )
 from ..resolve.annotations.slot_annotations import slot_annotations
 
@@ -231,7 +231,7 @@ def backend_conflict(program: Program, manifest: Manifest, backend: str) -> str 
         return None if backend == "cluster" else "soma.toml selects etcd; use `--backend cluster`"
     if backend == "single" and any(int(scale.get("replicas", 1)) > 1 for scale in scales):
         return "the program declares several replicas; use `--backend cluster` or `postgres`"
-    needs_scale = backend == "cluster" or (backend == "postgres" and not program.has.shared_cells)
+    needs_scale = backend == "cluster"
     if needs_scale and not scales:
         return "no cell has a `scale` section; add one, or use `--backend single`"
     return None

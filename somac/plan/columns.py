@@ -74,11 +74,7 @@ def is_spread(found: FoundSlot) -> bool:
 
 
 class ColumnFinder:
-    """The columns of one source. `row` is one of its items, if an index can describe them.
-
-    With `exact_errors`, a query fails whenever its lambdas would fail for any row, as released
-    programs without declared types expect.
-    """
+    """The columns of one source. `row` is one of its items, if an index can describe them."""
 
     def __init__(self, code: Code, source: Source) -> None:
         self.code, self.source = code, source
@@ -90,8 +86,7 @@ class ColumnFinder:
             self.row = self._key()
         elif source.part == "list" and declared.name != "Map":
             self.row = None
-        self.exact_errors = not code.program.has.lazy_queries and value.kind != "Record"
-        self._inlinings = 0 if self.exact_errors else QUERY_INLININGS
+        self._inlinings = QUERY_INLININGS
 
     def _key(self) -> Path | None:
         slot = self.source.slot[1]
@@ -284,11 +279,11 @@ class ColumnFinder:
     # --- columns ----------------------------------------------------------------------------------
 
     def column(self, path: Path) -> str:
-        """Return the text of a path's column. Only an edition validates stored variants."""
+        """Return the text of a path's column."""
         if self.is_tuple_key(path):
             return TUPLE_KEY
         kind = path.type.kind
-        is_typed = kind in t.SCALARS or (kind == "Variant" and self.code.program.has.checked_sums)
+        is_typed = kind in t.SCALARS or kind == "Variant"
         return str(Column(path.steps, kind if is_typed else UNTYPED))
 
     def enum(self, path: Path) -> list[str]:

@@ -6,10 +6,6 @@ NODES_PER_STEP = 20_000
 """The syntax nodes that one step may evaluate, including those of calls and unrolled loops."""
 UNROLLED_ITEMS = 12
 """The longest List literal that a loop or a query visits item by item."""
-TRACED_JOBS = 200
-"""The jobs and steps that the access table follows from one route."""
-REFERENCE_DEPTH = 2
-"""The rules in a chain of rows that refer to each other, which the access table assumes."""
 KEYS_PER_SUM = 8
 """The keys whose summands are stated one by one."""
 INSTANCES = 24
@@ -93,8 +89,6 @@ RUN_RESOURCES = 60_000_000
 """The resources of one run for all attempts with lemmas, apart from those of required proofs."""
 RESOURCES_PER_HANDLER = 200_000
 """The same for each handler of a large program."""
-LABEL_RESOURCES = 8_000_000
-"""The resources of a short run for the comparison with an access file of format 1."""
 THOROUGH_FACTOR = 5
 """The multiple of the budget of a run for `--strict` and `--thorough`."""
 LEMMAS_SHARE = 0.75

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -16,24 +15,25 @@ from ..frontend.program import Program
 from ..frontend.source import Source, Span
 from ..input_files import access_path
 from ..manifest import Manifest
-from ..prove.budget import WorkBudget
+from ..resolve.access.entry_names import route_name, slot_names
 from ..resolve.access.policies import RowPolicy, policies_of
 from ..resolve.access.policy_gaps import bypassing_routes
 from ..resolve.access.rights import client_handlers
 from ..resolve.access.unchecked_code import unchecked_operations
 from ..resolve.code.bodies import Body
-from ..verify.access_table import AccessTable, route_name, slot_names
-from ..verify.logic.model_cache import ModelCache
 from ..verify.results.findings import INCONCLUSIVE, PROVED, VIOLATED, Finding, VerdictKind
 from ..verify.results.report import VerifyReport
-from .access_labels import FIX, LOSS_FIX, WEAKER_CHECK, LabelComparison
 
 if TYPE_CHECKING:
     from .policy_verdicts import ShownAccess
 
 _NO_FILE = f"no access table is recorded; after `{WRITE_COMMAND}`, wider access fails `verify`"
 _REVIEW = f"review the change and, if it is intended, record it with `{WRITE_COMMAND}`"
-_FIXES = {Kind.WIDER: FIX, Kind.CHANGED: _REVIEW, Kind.NARROWER: LOSS_FIX}
+_FIXES = {
+    Kind.WIDER: f"restrict it or, if it is intended, record it with `{WRITE_COMMAND}`",
+    Kind.CHANGED: _REVIEW,
+    Kind.NARROWER: f"run `{WRITE_COMMAND}`, or that access could return unnoticed",
+}
 _SHOWN = "no policy is wider; guards, bypasses and copies are unchanged or narrower"
 _ASSUMED = (
     "only handlers write the rows; Python code, and the reads and writes of timers, operators and"
@@ -49,24 +49,16 @@ class AccessReview:
         self._path = access_path(program.source.path)
         self._title = f"no access beyond {self._path.name}"
         self._table: Table | None = None
-        self._labels: LabelComparison | None = None
         self._changes: list[Change] | None = None
         self._problem = ""
         try:
-            recorded = read_access_file(program.source.path)
+            self._table = read_access_file(program.source.path)
         except InvalidAccessFile as error:
             self._problem = str(error)
-            return
-        if isinstance(recorded, AccessTable):
-            self._labels = LabelComparison(program, recorded, self._path.name)
-        else:
-            self._table = recorded
 
-    def decide(self, manifest: Manifest, cache: ModelCache | None, limit: float = math.inf) -> None:
-        """Compare the program with its file. The `limit` is the budget for one with labels."""
-        if self._labels:
-            self._problem = self._labels.decide(manifest, cache, WorkBudget(limit))
-        elif self._table:
+    def decide(self, manifest: Manifest) -> None:
+        """Compare the program with its file."""
+        if self._table:
             current = table_of(self._program, manifest)
             self._changes = changes_since(self._table, current, self._program, manifest)
             self._table = current  # Whatever it adds is a failure.
@@ -75,8 +67,6 @@ class AccessReview:
 
     def accounts_for(self, access: ShownAccess) -> bool:
         """Return whether the table has a demonstrated access. If it is new, that is a failure."""
-        if self._labels:
-            return self._labels.accounts_for(access)
         if self._table is None:
             return False
         bypassing = [
@@ -96,8 +86,7 @@ class AccessReview:
 
     def routes_around(self, policy: RowPolicy) -> list[str]:
         """Return the routes that may exceed the policies for an operation of this one."""
-        routes = self._labels.routes_around(policy) if self._labels else None
-        return bypassing_routes(self._program, policy) if routes is None else routes
+        return bypassing_routes(self._program, policy)
 
     # --- The verdict ------------------------------------------------------------------------------
 
@@ -105,8 +94,6 @@ class AccessReview:
         """Return the verdict and then further problems, or nothing if nothing was compared."""
         if self._problem:
             findings = [Finding("fail", self._problem, verdict=INCONCLUSIVE)]
-        elif self._labels:
-            findings = self._labels.findings(shown)
         else:
             findings = [] if self._changes is None else list(self._of_changes(self._changes, shown))
         if findings:
@@ -146,13 +133,13 @@ class AccessReview:
         )
         for change in (x for x in changes if x.kind is Kind.NARROWER):
             sentence = f"{self._path.name} allows more than the program: {change.sentence}"
-            yield Finding("warning", sentence, counted=False, remarks=(("fix", LOSS_FIX),))
+            yield Finding(
+                "warning", sentence, counted=False, remarks=(("fix", _FIXES[Kind.NARROWER]),)
+            )
 
     @property
     def notes(self) -> list[str]:
         """What the user should know about the file, apart from its findings."""
-        if self._labels:
-            return [f"{self._path.name} {WEAKER_CHECK}"]
         if self._table is None and not self._problem and policies_of(self._program):
             return [_NO_FILE]
         return [change.sentence for change in self._changes or () if change.kind is Kind.EQUAL]

@@ -50,13 +50,11 @@ class BodyContext:
     def __init__(self, signatures: Signatures, body: Body, facts: NodeFacts) -> None:
         self.signatures, self.body, self.facts = signatures, body, facts
         self.resolution, self.declarations = signatures.graph.resolution, signatures.declarations
-        self.has = self.declarations.has
         self.scopes = self.resolution.scopes(body)
         self.flow = Flow()
         self.narrowing = Narrowing(self.scopes, self.flow, self.declarations, self.type)
         self.mismatches: list[Mismatch] = []
         self.interpolated: set[int] = set()  # the expressions whose values only become text
-        self.untested: set[int] = set()
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results
         self.enum_groups: list[tuple[Type, str]] = []  # of `group_by` on an enum with wire names
@@ -75,10 +73,9 @@ class BodyContext:
         found: Type,
         message: str = "",
         fix: str = "",
-        by_truthiness: bool = False,
         edits: tuple[Edit, ...] = (),
     ) -> None:
-        self.add_trap(Trap(code, node, found, message, fix, by_truthiness, edits))
+        self.add_trap(Trap(code, node, found, message, fix, edits))
 
     def add_trap(self, trap: Trap) -> None:
         self.facts.traps.setdefault(id(trap.node), {})[trap.code] = trap
@@ -138,25 +135,23 @@ class BodyContext:
                 fix = "declare its type there, or pass its JSON form: `from_json(to_json(…))`"
                 self.trap(UNTYPED_WIRE, node, part, message, fix)
 
-    def condition(self, node: n.Node, by_truthiness: bool = True) -> None:
+    def condition(self, node: n.Node) -> None:
         """Require a Bool of a value that has been typed."""
         for leaf, found in self.results(node):
             if found.kind == "Bool" and not found.absence:
                 continue
-            if self.has.bool_conditions:
-                self.convert(leaf, Action.CONDITION)
+            self.convert(leaf, Action.CONDITION)
             if found.dynamic:
                 self.trap(CONDITION, leaf, found)
                 continue
             message = f"a condition must be a Bool, but `{quoted(leaf)}` is {found}"
-            test = (truth_test(found) or "{} != ()").format(quoted(leaf))
-            self.trap(CONDITION, leaf, found, message, f"write `{test}`", by_truthiness)
+            test = (_truth_test(found) or "{} != ()").format(quoted(leaf))
+            self.trap(CONDITION, leaf, found, message, f"write `{test}`")
 
     def note_deletion(self, slot: str) -> None:
         """Forget which keys a slot has, here and after every call of this body."""
         self.signatures.deleted.setdefault(id(self.body.root), set()).add(slot)
-        if self.has.sound_inference:
-            self.narrowing.forget_keys(slot)
+        self.narrowing.forget_keys(slot)
 
     def report(
         self,
@@ -179,9 +174,7 @@ class BodyContext:
     def present(self, node: n.Node, use: str) -> Type:
         """Return the type of a value that must not be `()`, and report if it may be."""
         found = self.type(node)
-        if self.flow.reachable:
-            self.untested.add(found.cause)
-        if found.absence is Absence.CHECKED or (self.has.sound_inference and found.kind == "Unit"):
+        if found.absence is Absence.CHECKED or found.kind == "Unit":
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
             fix = f"test `{text} != ()` with `if` or `require` first, or give a default with `??`"
@@ -240,12 +233,7 @@ class BodyContext:
     def _may_be_reply(self, found: Type) -> bool:
         """Return whether this may be the result of a request, which a job returns to fail."""
         sends = effects_of(self.resolution.program).summary(self.body) & Effect.NETWORK
-        return (
-            self.has.sound_inference
-            and bool(sends)
-            and found.kind == "Map"
-            and found.element.dynamic
-        )
+        return bool(sends) and found.kind == "Map" and found.element.dynamic
 
     def _is_failure(self, found: Type, wanted: Type) -> bool:
         if found.is_error:
@@ -255,7 +243,7 @@ class BodyContext:
     def _check_failure(self, node: n.Node, found: Type, how: Conversion) -> None:
         if not found.is_response:
             self.error_result(node, how.wanted)
-        elif self.has.enforced_types and how.omit and found.parts and t.is_specific(how.wanted):
+        elif how.omit and found.parts and t.is_specific(how.wanted):
             self.fits(node, found.parts[0], how)
             if self.body.handler and self.body.handler.response:  # callers see what clients do
                 self.coerce(node, t.ANY, how._replace(returned=True))
@@ -273,9 +261,7 @@ class BodyContext:
     def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
         """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
         if self.declarations.misfit(found, how.wanted, how.omit) is not None:
-            action = (
-                Action.CHECK if self.has.enforced_types and how.wanted.ref else None
-            )  # it may still be run
+            action = Action.CHECK if how.wanted.ref else None  # it may still be run
         else:
             action = action_for(self.declarations, found, how.wanted)
             if action and (parts := self._literal_parts(node, found, how)):
@@ -340,9 +326,7 @@ class BodyContext:
         elif isinstance(node, n.Match):
             for arm in node.arms:
                 yield from self.results(arm.body)
-            if found.absence is Absence.CHECKED and not self.has.total_matches:
-                yield node, found
-        elif self.has.sound_inference and isinstance(node, n.For):
+        elif isinstance(node, n.For):
             yield node, t.UNIT  # the value of a loop without iterations
         else:
             yield node, self._as_written(node, found)
@@ -359,10 +343,7 @@ class BodyContext:
         return found._replace(fields=fields)
 
     def field(self, owner: Type, name: str, node: n.Node, subject: n.Node | None = None) -> Type:
-        """Return the type of a field of a Map, and report at `node` if it cannot have that field.
-
-        Before edition 2028, only a misspelling is reported in a Shape that is made of literals.
-        """
+        """Return the type of a field of a Map, and report at `node` if it cannot have it."""
         entries: list[Type] = []
         known: dict[str, Type] = {}
         for member in owner.options:
@@ -373,7 +354,7 @@ class BodyContext:
                 return self._common_field(owner, name)
             else:
                 known |= fields
-        is_closed = self.has.sound_inference and subject is not None and bool(known)
+        is_closed = subject is not None and bool(known)
         strict = not entries and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):
@@ -386,7 +367,7 @@ class BodyContext:
         found = []
         for one in owner.options:
             fields = self.declarations.fields(one)
-            is_known = self.has.sound_inference and (fields is not None or one.is_response)
+            is_known = fields is not None or one.is_response
             found.append((fields or {}).get(name, t.UNIT if is_known else t.ANY).when_read)
         return t.join_all(found)._replace(origin=None, owner="")
 
@@ -417,7 +398,7 @@ class BodyContext:
             )
 
 
-def truth_test(found: Type) -> str | None:
+def _truth_test(found: Type) -> str | None:
     """Return the Bool that a value `{}` stands for in a condition, unless that needs a decision."""
     if found.kind == "Bool":
         return "{} == true"

@@ -13,9 +13,8 @@ from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import expr_text
 from ...resolve.annotations.routes import served_cell
-from ...resolve.code.bodies import Body, handler_body
+from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import duplicate_handlers
 from ..names.name_errors import inside_try
@@ -33,10 +32,8 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
         yield from _handlers(context, cell)
-    families: set[str] = set()
     for body in context.bodies:
         nodes = context.nodes(body.root)
-        yield from _families(context, body, families)
         if body.kind == "invariant" and _never_false(body.root):
             yield advice(
                 "A307",
@@ -45,7 +42,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 "use a comparison, such as `slot.len <= 100`",
             )
         if not body.native:
-            yield from _divisions(context, nodes)
             yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
@@ -79,23 +75,6 @@ def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
     )
 
 
-def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:
-    for node in calls(context.resolution.nodes(body)):
-        target = context.resolution.call(body, node)
-        info = target.builtin if isinstance(target, BuiltinCall) else None
-        if info is None or info.supported:
-            continue
-        if node.name not in families:
-            families.add(node.name)
-            yield advice(
-                "A305",
-                f"'{node.name}' belongs to the family of {info.family}, which are not part of"
-                " Soma: calling it fails at run time",
-                node,
-                f"remove `{node.name}`, or catch the error: `try {{ {node.name}(…) }}`",
-            )
-
-
 def _never_false(root: n.Node) -> bool:
     """Return whether an invariant evaluates to a non-Bool value. Only `false` violates one."""
     if isinstance(root, n.Field | n.Method):
@@ -104,24 +83,6 @@ def _never_false(root: n.Node) -> bool:
     if isinstance(root, n.Binary):
         return root.op in "+-*/%"
     return isinstance(root, n.Int | n.Float | n.Str | n.Duration | n.Percent | n.ListLit | n.Unit)
-
-
-def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
-    for node in nodes:
-        if not (isinstance(node, n.Assign) and context.program.truncates(node)):
-            continue
-        if not isinstance(node.divisor, n.Float):
-            yield advice(
-                "A303",
-                f"'{_format_assignment(node)}' truncates when both sides are Int,"
-                " unlike '/' elsewhere",
-                node,
-                f"write `{node.name} = idiv({node.name}, …)` for integer division",
-            )
-
-
-def _format_assignment(node: n.Assign) -> str:
-    return f"{node.name} /= …" if node.op == "/=" else f"{node.name} = {node.name} / …"
 
 
 def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
@@ -174,11 +135,9 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
-    """Check each `require` in the program."""
+    """Check the status of each `require`."""
     for body in context.bodies:
         for node in context.nodes(body.root):
-            if isinstance(node, n.Require) and isinstance(node.constraint, n.Not):
-                yield from _check_negation(node.constraint)
             if isinstance(node, n.Refusal) and not FIRST <= node.status <= LAST:
                 yield error(
                     "E188",
@@ -190,32 +149,8 @@ def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
                 )
 
 
-def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
-    """Advise on `require !a && b`, which means `!(a && b)`. Elsewhere it means `(!a) && b`."""
-    denied = denial.operand
-    text, span = denial.span.source.text, denied.span
-    if not isinstance(denied, n.Binary) or denied.op not in ("&&", "||"):
-        return
-    if "(" in text[denial.span.start : span.start]:
-        return  # explicitly parenthesized
-    first: n.Expr = denied
-    while (
-        isinstance(first, n.Binary) and first.op in ("&&", "||") and first.span.start == span.start
-    ):
-        first = first.left
-    end = first.span.end
-    whole, only = text[span.start : span.end], f"(!{text[span.start : end]}){text[end : span.end]}"
-    yield advice(
-        "A348",
-        f"in `require`, `!` negates the whole condition: this is parsed as `!({whole})`",
-        denial,
-        f"write `require {only}`, or `require !({whole})` to keep this behavior",
-    )
-
-
 def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
-    outcome = "rejects the write" if context.program.has.failing_invariants else "passes"
     for body in context.bodies:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):
@@ -229,7 +164,7 @@ def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
                 yield advice(
                     "A352",
                     f"`{text}` is `()` if the key is missing: the invariant then fails with an"
-                    f" error, and {outcome}",
+                    " error, and rejects the write",
                     value,
                     f"handle the missing key: `{text} == () || …` or `({text} ?? …)`",
                 )

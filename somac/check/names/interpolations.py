@@ -9,16 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import TEMPLATE_FILLERS
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice
 from ..traps.strings import interpolation_fix
-from .name_errors import NameChecker, UnresolvedName, inside_try
-
-SHORTEST = 4  # characters; shorter names are often similar by chance
+from .name_errors import NameChecker, inside_try
 
 
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
@@ -35,17 +31,6 @@ def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
                     yield from _check_interpolation(
                         NameChecker(context, body), part, fills, id(part) in caught
                     )
-
-
-def literal_interpolations(context: CheckContext) -> Iterator[n.Hole]:
-    """Yield the interpolations that parse but stay literal text, except in `render` templates."""
-    for body in context.bodies:
-        nodes, scopes = context.nodes(body.root), context.resolution.scopes(body)
-        left = _templates(nodes)
-        if not body.native:
-            for node in nodes:
-                if isinstance(node, n.Hole) and not scopes.runs(node) and id(node) not in left:
-                    yield node
 
 
 def _check_interpolation(
@@ -65,71 +50,16 @@ def _check_interpolation(
                 interpolation_fix(part),
             )
         return
-    strict = names.program.has.resolved_names
-    late = None if strict else _late_call(names, part.expr)
-    if late is not None:
-        yield advice(
-            "A301",
-            f"'{{{part.text}}}' is not interpolated: calling `{late}` inside a string requires an"
-            " edition",
-            part,
-            f"assign it to a variable first: `let value = {part.text.strip()}`",
-        )
-        return
     certain = [d for d in names.judge(part.expr, None) if d.severity is Severity.ERROR]
     if not names.unresolved:  # the interpolation is evaluated
         yield from () if caught else certain
         return
     first = names.unresolved[0]
-    if strict:
-        message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
-        brace = "{{" if names.program.has.modern_syntax else '{\\"{\\"}'
-        fix = f"define the name, or write a literal brace as `{brace}`"
-        yield Diagnostic(
-            "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
-        ).about(first.name, first.finding.suggestion)
-        return
-    if not fills and _misspelt(first, part):
-        yield Diagnostic(
-            "E208",
-            Severity.ERROR,
-            f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
-            part.span,
-            hint=f"did you mean '{first.near}'?",
-            fix=f'write `{first.near}`, or split the string for literal braces: "{{" +'
-            f' "{first.name}}}"',
-        ).about(first.name, first.near)
-        return
-    yield advice(
-        "A301",
-        f"'{{{part.text}}}' is not interpolated: {first.finding.message}",
-        part,
-        "define the variable before this string, unless it is a placeholder for `render`",
-        first.finding.hint,
+    message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
+    fix = "define the name, or write a literal brace as `{{`"
+    yield Diagnostic(
+        "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
     ).about(first.name, first.finding.suggestion)
-
-
-def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
-    """Return the name of a builtin in `expr` that interpolations do not call, or None.
-
-    These builtins were added later, and calling them would change existing programs.
-    """
-    resolution, body = names.context.resolution, names.body
-    for node in calls(walk(expr)):
-        target = resolution.function(body, node)
-        if isinstance(target, BuiltinCall) and target.builtin.late:
-            return node.name
-    return None
-
-
-def _misspelt(unresolved: UnresolvedName, part: n.Hole) -> bool:
-    """Return whether the name is clearly a typo. `{name}` next to `names` may be intentional."""
-    near = unresolved.near
-    if near is None or len(unresolved.name) < SHORTEST:
-        return False
-    start = part.span.start
-    script = "$" in part.span.source.text[max(start - 2, 0) : start]  # a JavaScript placeholder
-    return not (script or near.startswith(unresolved.name) or unresolved.name.startswith(near))
 
 
 def _templates(nodes: tuple[n.Node, ...]) -> set[int]:

@@ -26,8 +26,6 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = set(map(type, nodes))
     if n.Assign in kinds:
         yield from _assignments(context.resolution.scopes(body), nodes)
-    if n.If in kinds and not context.program.has.modern_syntax:
-        yield from _returns(body, nodes)
     if not body.native:
         for value in discarded(body, nodes):
             if _has_no_effect(context, body, value):
@@ -108,18 +106,6 @@ def tails(root: n.Node) -> Iterator[n.Node]:
                 pending += (arm.body for arm in arms)
 
 
-def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
-    """Report the `return`s that the parser made values, unless returning would do the same."""
-    results = [body.root, *(one.value for one in nodes if isinstance(one, n.Return))]
-    results += (one.body for one in nodes if isinstance(one, n.Lambda))
-    returned = {id(tail) for result in results for tail in tails(result)}
-    for node in nodes:
-        is_kept = isinstance(node, n.ExprStmt) and node.span.start < node.value.span.start
-        if is_kept and node.span.text.startswith("return") and id(node) not in returned:
-            message = "this `return` only gives the `if` its value: the handler continues"
-            yield trap("A421", message, node, "use an `if` statement to return, or remove `return`")
-
-
 def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
     """Yield the expressions whose value is not used."""
     drops_result = body.kind in ("every", "after", "effect", "test") and body.handler is None
@@ -143,7 +129,7 @@ def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
         return False
     for call in calls(nodes):
         target = context.resolution.call(body, call)
-        is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
+        is_builtin = isinstance(target, BuiltinCall)
         if has_trait(call.name, "validates") or not (is_builtin or isinstance(target, VariantCall)):
             return False
     if isinstance(value, n.Call) and value.name == "shuffle":  # it works in place in Python

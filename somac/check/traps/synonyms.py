@@ -1,4 +1,4 @@
-"""The second spellings that edition 2028 deprecates, with the edits that replace them.
+"""The deprecated spellings, with the edits that replace them.
 
 An edit is offered only where the types show that it gives the same result and the same query plan.
 """
@@ -46,8 +46,6 @@ class _NoEquivalent(Exception):
 
 def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
-    if not context.program.has.deprecations:
-        return
     for body in context.bodies:
         if body.native:
             continue

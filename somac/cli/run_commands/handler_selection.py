@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING
 
 from somart.core.errors import no_handler, wrong_arity
 from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
-from somart.core.executor.interior_runner import first_child_handler
-from somart.core.model.stored_types import parse_type
 from somart.core.validation.declared_types import BytesType, DecimalType, FormattedType, Type
 from somart.core.validation.handler_signature import ContractRegistry, ValidationError
 from somart.core.validation.request_type import COMMAND_LINE, request_value, with_request
@@ -28,7 +26,6 @@ from ...resolve.annotations.routes import serving_candidates
 
 if TYPE_CHECKING:
     from somart.core.errors import SomaError
-    from somart.core.model.program_spec import HandlerInfo
     from somart.core.txn.program import ProgramSpec
     from somart.core.values import Value
 
@@ -45,18 +42,7 @@ class CallRejection:
     code: int = MISUSE
 
 
-@dataclass(frozen=True, slots=True)
-class InteriorRun:
-    """A run of a program with an interior.
-
-    It initializes the slots, runs the `runtime` section and then, if there are arguments, calls the
-    first interior handler.
-    """
-
-    args: tuple[Value, ...]
-
-
-Call = EntryCall | InteriorRun | CallRejection
+Call = EntryCall | CallRejection
 
 
 def choose_call(
@@ -79,12 +65,6 @@ def ambiguity(program: Program, entry: EntryCall, words: Sequence[str], signal: 
     if len(names) < 2 or _wanted(words, signal) == chosen:
         return ""
     return f"several cells handle '{entry.handler}'; calling {chosen}. Write {' or '.join(names)}"
-
-
-def is_recorded(program: Program, entry: EntryCall) -> bool:
-    """Return whether the handler has the `[record]` annotation."""
-    found = _find(program, entry)
-    return found is not None and "record" in found[1].annotations
 
 
 # --- handler selection ----------------------------------------------------------------------------
@@ -127,21 +107,14 @@ def _choose_inside(
     if signal is not None:
         entry = EntryCall(spec.live[0].soma_name, signal, tuple(words))
         return _checked(program, spec, entry, words)
-    first = first_child_handler(spec)
-    if first is None or not words:
-        return InteriorRun(())
-    entry = EntryCall(*first, tuple(words))
-    if _starts_with_name(words) and _may_change(program, entry):
-        return _rejection(program, words, MISUSE)
-    checked = _checked(program, spec, entry, words)
-    return InteriorRun(checked.args) if isinstance(checked, EntryCall) else checked
+    return _rejection(program, words, MISUSE)
 
 
 def _may_change(program: Program, entry: EntryCall) -> bool:
     from ...codegen import may_change
 
     found = _find(program, entry)
-    return found is None or is_recorded(program, entry) or may_change(program, found[1])
+    return found is None or may_change(program, found[1])
 
 
 def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRejection:
@@ -187,11 +160,10 @@ def _checked(
             return CallRejection(
                 f"{wanted}, but the argument is not valid JSON: {word}", (str(error),)
             )
-    if needs_codecs(spec, info) or not _has_untyped_arguments(program, entry, handler):
-        try:
-            args = contract.values(args)
-        except ValidationError as invalid:
-            return CallRejection(f"{handler.name}(): {invalid}")
+    try:
+        args = contract.values(args)
+    except ValidationError as invalid:
+        return CallRejection(f"{handler.name}(): {invalid}")
     if info.requests:
         args = with_request(info, args, request_value(COMMAND_LINE))
     return replace(entry, args=tuple(args))
@@ -205,27 +177,6 @@ def _argument(word: str, declared: str, kind: Type) -> Value:
     if isinstance(kind, DecimalType | FormattedType | BytesType):
         return word
     return parse_argument(word, "Int" if kind.strict and declared == "BigInt" else declared)
-
-
-def needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
-    """Return whether the spelling of a word cannot give an argument of its declared type."""
-    types = spec.types
-    parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))
-    return (
-        types.has.enforced_types
-        or types.decimals
-        or any(one.constraints or types.is_enum(one.name) for one in parts)
-    )
-
-
-def _has_untyped_arguments(program: Program, entry: EntryCall, handler: n.Handler) -> bool:
-    """Return whether the handler's parameter types go unenforced on the command line.
-
-    Existing scripts rely on that. Types are always enforced for a handler that may store or send
-    data, or that has optional or record parameters.
-    """
-    declares = (p.may_be_missing or p.type.name in program.records for p in handler.params)
-    return not any(declares) and not _may_change(program, entry)
 
 
 def _wrong_call(program: Program, error: SomaError, word: str) -> CallRejection:

@@ -147,59 +147,5 @@ MANIFEST = """\
 [package]
 name = {name}
 version = "0.1.0"
-edition = "2028"
 entry = "main.cell"
 """
-
-MAIN = """\
-// {title}: run it with `soma run main.cell World`, serve it with `soma serve main.cell`.
-
-scale { replicas: 3, consistency: strong, tolerance: 1 }
-
-cell Main {
-    memory {
-        greeted: Map<String, Int> [persistent, consistent]
-    }
-
-    on greet(name: String) {
-        greeted.set(name, (greeted.get(name) ?? 0) + 1)
-        "Hello {name}, visit {greeted.get(name)}"
-    }
-}
-
-test "visits are counted" {
-    assert greet("Ada") == "Hello Ada, visit 1"
-    assert greet("Ada") == "Hello Ada, visit 2"
-}
-"""
-
-
-def init_project(name: str | None) -> int:
-    """Run `soma init [NAME]` in a new or the current folder. Existing files are never changed."""
-    if name is not None and not name.strip():
-        print_error("the project name must not be empty")
-        return 1
-    folder = Path(name) if name else Path()
-    if name and folder.exists():
-        print_error(f"directory '{name}' already exists")
-        return 1
-    for taken in ("soma.toml", "main.cell"):
-        if (folder / taken).exists():
-            print_error(f"{taken} already exists")
-            return 1
-    title = folder.resolve().name
-    try:
-        _write_minimal(folder)
-    except OSError as error:
-        print_error(f"cannot create '{folder}': {error.strerror}")
-        return 1
-    print_stdout(f"Created project '{title}': soma.toml, main.cell")
-    return 0
-
-
-def _write_minimal(folder: Path) -> None:
-    for part in ("stdlib", "packages", "cache"):
-        (folder / ".soma_env" / part).mkdir(parents=True, exist_ok=True)
-    _write_manifest(folder, MANIFEST)
-    (folder / "main.cell").write_text(_with_title(MAIN, folder), "utf-8")
-    _write_guides(folder)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from .. import nodes as n
 from ..catalogue.annotations import Target, annotation_fix, annotations_of
 from ..diagnostics import Diagnostic, Severity
-from ..program import LIVE_KINDS, Program, sections
+from ..program import Program, sections
 from ..syntax.printer import is_name, quoted
 from .program_scale import LOCAL
 
@@ -34,7 +34,7 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
     has_routes = any(one.routes for cell in program.live for one in sections(cell, n.Handler))
 
     def guarded(cell: n.Cell) -> n.Cell:
-        if not _rules(cell) or cell.kind not in LIVE_KINDS:
+        if not _rules(cell) or cell.kind != "cell":
             return cell
         updated = (
             (
@@ -52,8 +52,6 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
 def _invalid_option(note: n.Annotation, cell: n.Cell, program: Program) -> Diagnostic:
     if cell not in program.live:
         fix = "remove it, or put it on a top-level cell"
-    elif note.word in (MAIN.word, "exported_as") and not program.has.file_scopes:
-        fix = 'set `edition = "2028"` in soma.toml'
     else:
         fix = annotation_fix(note.word, Target.CELL)
     message = f"invalid option of '{cell.name}'"
@@ -66,9 +64,9 @@ def _rules(cell: n.Cell) -> tuple[n.Annotation, ...]:
 
 def _is_valid(note: n.Annotation, cell: n.Cell, program: Program) -> bool:
     if note == LOCAL:
-        return cell.kind in LIVE_KINDS
+        return cell.kind == "cell"
     if note == MAIN:
-        return program.has.file_scopes and cell in program.live
+        return cell in program.live
     takes_names = note.word in (RATE_LIMIT, HEADER) or _TAKES_NAMES.get(note.word)
     return takes_names == bool(note.names) and cell in program.live
 

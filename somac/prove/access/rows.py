@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...frontend.declarations.foreign_keys import KEY, VALUE, fields_of
+from ...frontend.declarations.foreign_keys import fields_of
 from ...frontend.program import Program
 from ...manifest import Manifest
+from ...resolve.access.entry_names import slot_names
 from ...resolve.code.effects import effects_of
-from ...verify.access_table import slot_names
 from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE, State
@@ -104,15 +104,6 @@ class AccessContext(Context):
         position = path.partition("[")[2][:-1]
         return (whole.elements or ())[int(position)] if position else whole
 
-    def paths_of(self, table: Table) -> list[str]:
-        """Return the paths of a row's own fields, and then those of the parts of its key."""
-        declared = row_type(self.slot_of(table))
-        record = self.program.records.get(declared.name) if declared else None
-        paths = [field.name for field in record.fields] if record else [VALUE]
-        if table.kind == "slot":
-            paths += [f"{KEY}[{at}]" for at in range(len(table.components))] or [KEY]
-        return paths
-
 
 def any_access(context: AccessContext, table: Table, operation: str) -> tuple[Access, Term]:
     """Return an access to an arbitrary row, and the condition that it is of this operation."""
@@ -159,7 +150,7 @@ class _DeclaredTypes(RowTypes):
         slot = self._context.slot_of(table)
         if table is self._context.table_of(slot):
             return validated_types(self._program, self._rows.get(table.name), path)
-        # Older editions can append to a Map, and set a key in a List.
+        # A program can append to a Map, and set a key in a List.
         write = "append" if table.kind == "log" else "set"
         is_used = any(use.name == write for use in effects_of(self._program).on_slot(slot))
         return v.ANY if is_used else ()

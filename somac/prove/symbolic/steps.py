@@ -30,7 +30,7 @@ from ..smt import terms as t
 from . import assumptions
 from .callers import caller_of, job_caller, request_to
 from .declared_types import argument, within_bounds
-from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
+from .execution import Checkpoint, Execution, Obligation, Progress, Unmodelled, gap_of
 from .failures import FallibleInterpreter, WorkflowExecution
 from .functions import is_time
 from .input_checks import passes_checks
@@ -243,7 +243,7 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
     # In a cluster, a node runs the hook when it joins, while the others keep their memory.
     if hook and hook.handler and not (context.tables.is_clustered or is_published(hook.handler)):
         internal |= {id(hook.root)}
-    for cell in (cell for cell in context.program.all_cells if cell.kind in ("cell", "agent")):
+    for cell in (cell for cell in context.program.all_cells if cell.kind == "cell"):
         for body in statement_bodies(cell):
             handler = body.handler
             if body.kind in ("every", "after"):
@@ -257,8 +257,6 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
         for workflow in context.program.workflows_of(cell).values():
             if abort := context.resolution.own_handler(cell, workflow.handlers["abort"]):
                 yield Step(abort.name, partial(_call, abort, True), abort)  # by an operator
-        for section in sections(cell, n.Runtime):
-            yield Step("runtime", partial(_anything, section))
 
 
 def _is_public(handler: n.Handler) -> bool:
@@ -315,11 +313,6 @@ def _timer(body: Body, code: Interpreter) -> list[Value]:
     return args
 
 
-def _anything(section: n.Node, code: Interpreter) -> list[Value]:
-    code.run.write_anything(code.context.tables, Gap("a `runtime` section", section.span))
-    return []
-
-
 def job_steps(context: Context, with_attempts: bool = False) -> Iterator[Step]:
     """Yield the ways in which a job can end. Until then, its attempts change nothing."""
     for call in {id(call.callee): call for call in context.jobs}.values():
@@ -373,7 +366,7 @@ def _environment(context: Context) -> Iterator[Step]:
     yield Step("a restart", partial(_start, hook, False))
     yield Step("the passage of time", _expire)
     program = context.program
-    is_sharing = program.has.shared_cells and any(is_shared(program, x) for x in program.live)
+    is_sharing = any(is_shared(program, x) for x in program.live)
     if is_sharing and (hook or context.tables.per_process()):
         yield Step("the start of another process", partial(_join, hook))
 

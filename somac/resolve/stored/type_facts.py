@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, parse_type
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children, walk
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.decimals import has_decimals
 from ...frontend.program import Program, per_program
@@ -87,36 +86,11 @@ def type_facts(program: Program) -> dict[str, Any]:
         },
         "patches": [name for name, record in program.records.items() if record.partial],
         "formats": sorted(formatted_types(program)),
-        "strict_types": program.has.enforced_types,
-        "unchecked_sums": _unchecked_sums(program),
         "wire": {
             name: {option: value for option, value in vars(options).items() if value}
             for name, options in wire_options(program).items()
         },
     }
-
-
-def _unchecked_sums(program: Program) -> list[str]:
-    """Return the sum types that a program without an edition treats as Strings.
-
-    They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
-    """
-    if program.has.checked_sums or not program.sums:
-        return []
-    strings = {
-        child.value.casefold()
-        for cell in program.cells
-        for node in walk(cell)
-        if isinstance(node, n.Binary | n.LiteralPattern | n.Method | n.Param)
-        for child in children(node)
-        if isinstance(child, n.Str)
-    }
-    return [
-        owner
-        for owner, variants in program.sums.items()
-        if all(variant.wire is None for variant in variants.values())
-        and not strings.isdisjoint(map(str.casefold, variants))
-    ]
 
 
 def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:

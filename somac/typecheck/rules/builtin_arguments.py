@@ -68,7 +68,7 @@ def check_arguments(
         label = _label(builtin, position, argument)
         if _needs_value(parameter):
             context.present(argument, label)
-        is_unit = context.has.sound_inference and context.type(argument).kind == "Unit"
+        is_unit = context.type(argument).kind == "Unit"
         if not (is_declared or is_unit or _is_converted(context, parameter)):
             continue
         if _fits(context, parameter, argument):
@@ -114,7 +114,7 @@ def _remedy(
         (old.span, new.span) for old, new in zip(args, orders[0], strict=True) if old is not new
     ]
     is_certain = len(orders) == 1 and all(_is_listed(old) for old, _ in moves)
-    if not (is_certain and context.has.trap_errors):  # an upgrade must keep the meaning
+    if not is_certain:
         return _Remedy(fix)
     return _Remedy(fix, tuple(Edit(old.start, old.end, new.text) for old, new in moves))
 
@@ -140,10 +140,6 @@ def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.
     """Return the signature that takes this many arguments, and fits most of the leading ones."""
     if len(builtin.signatures) == 1:
         return builtin.signatures[0]
-    older = [signature for signature in builtin.signatures if signature.label == "older"]
-    current = [signature for signature in builtin.signatures if signature.label != "older"]
-    # Of equally close signatures the first wins, and an older one accepts more.
-    candidates = current if context.has.sound_inference else older + current
 
     def closeness(signature: Signature) -> tuple[bool, int, int]:
         fitting = 0
@@ -158,7 +154,7 @@ def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.
                 untested += 1
         return signature.takes(len(args)), fitting, -untested
 
-    return max(candidates, key=closeness)
+    return max(builtin.signatures, key=closeness)
 
 
 def _needs_value(parameter: Parameter) -> bool:
@@ -203,8 +199,8 @@ def _kinds_at_run_time(context: BodyContext, given: Type, accepted: frozenset[st
     if any(member.kind == "Variable" for member in given.options):
         return set(accepted)
     kinds = {UNIT} if given.absence else set()
-    # An exact quotient of Ints is an Int, and before edition 2028 any Float may be one.
-    if given.kind == "Float" and (given.inexact or not context.has.enforced_types):
+    # An exact quotient of Ints is an Int.
+    if given.kind == "Float" and given.inexact:
         kinds.add("Int")
     return kinds & accepted
 
@@ -229,7 +225,7 @@ def _is_type(argument: n.Expr) -> bool:
 
 
 def _is_time_call(node: n.Expr) -> bool:
-    """Return whether a String is a time, in an edition that has no type for that."""
+    """Return whether a call gives a time, even if the program has its own type of that name."""
     if not isinstance(node, n.Call) or node.name not in BUILTINS:
         return False
     forms = BUILTINS[node.name].signatures[:1]
@@ -237,7 +233,7 @@ def _is_time_call(node: n.Expr) -> bool:
 
 
 def _is_converted(context: BodyContext, parameter: Parameter) -> bool:
-    return parameter.leniency == "as" and context.has.trap_errors
+    return parameter.leniency == "as"
 
 
 def _check_conversion(
@@ -295,8 +291,6 @@ def _reject(
     context: BodyContext, parameter: Parameter, argument: n.Expr, label: str, remedy: _Remedy
 ) -> None:
     given = _given_type(context, argument)
-    if given.kind == "Int" and not context.has.type_errors:
-        return  # many builtins convert an Int, and programs without an edition rely on that
     message = f"{label}: expected {_phrase(parameter)}, got {given}"
     context.reject(argument, message, remedy.fix, *remedy.edits)
 
@@ -315,9 +309,7 @@ def _warn(
 def _warn_of_failure(
     context: BodyContext, argument: n.Expr, given: Type, message: str, remedy: _Remedy
 ) -> None:
-    # Without an edition, nothing holds a value to its declared type, so the call may well work.
-    if context.has.type_errors:
-        context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)
+    context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)
 
 
 def _given_type(context: BodyContext, argument: n.Expr) -> Type:

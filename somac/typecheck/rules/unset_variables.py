@@ -25,7 +25,7 @@ def check_formatted(context: BodyContext, node: n.Node) -> None:
         message = f"`{quoted(node)}` may be unset, but is used in a string"
         fix = "declare a required `setting NAME: String`, test for `()`, or use `??`"
         context.trap("A455", node, value_type, message, fix)
-    elif context.has.trap_errors and _is_declared_optional(context, node, _STEPS):
+    elif _is_declared_optional(context, node, _STEPS):
         message = f'`{quoted(node)}` may be `()`, which becomes "null" in a string'
         fix = f'write `{{{quoted(node)} ?? ""}}`, or test for `()` first'
         if _becomes_text(context, node):
@@ -134,7 +134,7 @@ def _assigned_values(resolution: Resolution, body: Body, name: n.Node) -> list[n
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:
     sources: list[n.Node] = []
     match node:
-        case n.Call(name, piped=False):  # this is an error in 2028, which has accepted the pipe
+        case n.Call(name, piped=False):  # through a pipe, it is only a warning
             target = resolution.call(body, node)
             if not isinstance(target, HandlerCall):
                 return name == "env" or setting_read(node) is not None

@@ -33,7 +33,7 @@ ANSWERS = "#answers"
 SCHEMA = "#schema"
 """The table of the stored schema (design/schemas.md)."""
 ADDED_FIELDS = "#fields"
-"""The fields that versions of a program with an edition have added (`validation/codecs.py`)."""
+"""The fields that versions of a program have added (`validation/codecs.py`)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 EDITS, LOCAL_EDITS, EPHEMERAL_EDITS = ".#edits", ".#local_edits", ".#ephemeral_edits"
@@ -100,7 +100,7 @@ def _global_tables(spec: ProgramSpec) -> list[str]:
 
 def checks_records(spec: ProgramSpec) -> bool:
     """Return whether a program checks the fields of the records that it writes to slots."""
-    return spec.has.checked_writes and bool(spec.records)
+    return bool(spec.records)
 
 
 def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:

@@ -33,9 +33,7 @@ def display_host(host: str) -> str:
 
 def dashboard_path(app: App) -> str:
     """Return the path at which a local client can open the dashboard."""
-    return (
-        f"/__soma/?token={dashboard_token()}" if app.spec.exposure.dashboard_token else "/__soma/"
-    )
+    return f"/__soma/?token={dashboard_token()}"
 
 
 def banner(
@@ -50,15 +48,13 @@ def banner(
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
-    if app.spec.exposure.dashboard_token and app.spec.folder is None:
+    if app.spec.folder is None:
         remedy = "to hide them, set X-Forwarded-For in the proxy or use `soma build`"
         line(f"error details: shown to clients on this machine ({remedy})")
     handlers = Dispatcher(app.spec).handlers.values()
     if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
         text = f"other machines can reach {options.host} and call these without authentication"
         log.record(WARNING, f"{text}: {', '.join(public)}")
-    for text in app.spec.exposure.warnings:
-        log.record(WARNING, text)
     stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
     has_machines = any(cell.soma_machines for cell in app.spec.all_cells)
     volatile = (

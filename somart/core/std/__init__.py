@@ -161,7 +161,6 @@ from .queries import (
     text_search,
     text_search_async,
 )
-from .released_queries import joined, planned, planned_async, query
 from .row_streams import stream_csv, stream_jsonl
 from .streamed_files import (
     file_content,
@@ -237,44 +236,11 @@ from .times.dates import date_ as date
 from .times.dates import datetime_ as datetime
 from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
-from .unsupported import (
-    approve,
-    clean_covariance,
-    clear_context,
-    clear_trace,
-    cols,
-    diag,
-    drop_sampled,
-    expected_shortfall_historical,
-    eye,
-    impact_sqrt,
-    importance_sample_rows,
-    mat,
-    matrix,
-    ones,
-    quantile,
-    recall,
-    regress_sgd,
-    remember,
-    rows,
-    sample_row,
-    set_budget,
-    svd_lowrank,
-    think,
-    think_json,
-    to_sampled,
-    tokens_remaining,
-    tokens_used,
-    trace,
-    var_gaussian,
-    var_historical,
-    zeros,
-)
 from .web.authentication import check_password, hash_password, sign_in, sign_out
 from .web.connections import link, subscribe, ws_connect, ws_send
 from .web.forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
 from .web.rate_limits import reset_rate_limit
-from .web.responses import html, redirect, redirect_without_fallback, response, sse
+from .web.responses import html, redirect, response, sse
 from .web.tokens import issue_token
 from .workflow_runs import hand_over
 

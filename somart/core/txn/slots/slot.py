@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
-from functools import cached_property, partial, partialmethod
+from functools import cached_property, partial
 from types import NoneType
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,6 @@ from ...errors import (
     REQUIRE_FAILED,
     TYPE,
     as_soma_error,
-    invalid_value,
     invariant_violated,
     require_failed,
 )
@@ -43,7 +42,6 @@ from ..owner import Owner, ReferenceGuard, RowGuard, SlotSpec
 from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
-from .released_queries import released_index, released_query
 from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
@@ -62,18 +60,7 @@ Make = Callable[[Any, int, int], TableEntry]
 """Builds a table entry from a value, its write time and its expiry time."""
 
 
-class ReleasedMethods:
-    """The methods of slots that only the generated code of Soma 0.1 and 0.2 calls."""
-
-    among = partialmethod(released_query, "among")
-    containing = partialmethod(released_query, "containing")
-    counted = partialmethod(released_query, "counted")
-    first = partialmethod(released_query, "first")
-    first_keys = partialmethod(released_query, "first_keys")
-    keys_among = partialmethod(released_query, "keys_among")
-
-
-class Slot(ReleasedMethods):
+class Slot:
     """A slot of a cell, bound to its tables. Operations need a running transaction."""
 
     def __init__(self, decl: SlotSpec, cell: Owner) -> None:
@@ -121,8 +108,7 @@ class Slot(ReleasedMethods):
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
         is_exact = self._spec.types.keeps_strings(parse_type(self._type).row)
         self._parses = not (is_exact or decl.declared.holds_strings)
-        self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
-        self._hides_keys = not decl.any_key
+        self._timed = self.rules.timed
         self._evicts = self.rules.evict is not None
         self._unique_fields = decl.unique
         self.unique: list[UniqueFields] = []
@@ -148,7 +134,7 @@ class Slot(ReleasedMethods):
             self._translation, self.view = found, found.view
         self._machine = machine
         for spec in self._indexes:
-            self.declare(released_index(spec) if isinstance(spec, tuple) else parse_index(spec))
+            self.declare(parse_index(spec))
         self.unique = [
             UniqueFields(self.name, fields, [*self.indexes.values()], self.declare, self.read)
             for fields in self._unique_fields
@@ -315,17 +301,15 @@ class Slot(ReleasedMethods):
         return unescaped(key)
 
     def stored_key(self, key: str) -> str:
-        """Return where a key's row is, or would be. Another edition may have stored it."""
+        """Return where a key's row is, or would be. An earlier release may have hidden it."""
         if not is_reserved_key(key):
             return escaped(key)
-        return locate(key, self._hides_keys, partial(CURRENT.get().get, self._table))
+        return locate(key, partial(CURRENT.get().get, self._table))
 
     def _key_to_write(self, key: str) -> str:
         """Return `stored_key`, after making a row visible that an earlier version has hidden."""
         stored, transaction = self.stored_key(key), CURRENT.get()
-        if self._fully_listed and is_reserved_key(stored):
-            self._reject_if_new(stored)
-        if self._hides_keys or not is_reserved_key(stored):
+        if not is_reserved_key(stored):
             return stored
         transaction.write(self._table, escaped(key), transaction.get(self._table, key))
         transaction.write(self._table, key, None)
@@ -615,11 +599,6 @@ class Slot(ReleasedMethods):
     def _retained(self, entry: TableEntry) -> bool:
         retain = self.rules.retain
         return retain is not None and self._clock() < entry.written + retain
-
-    def _reject_if_new(self, key: str) -> None:
-        if CURRENT.get().get(self._table, key) is None:
-            what = self._call_text("set", key)
-            raise invalid_value(f"a key of slot '{self.name}' cannot begin with __: {what} refused")
 
     def _reject_if_retained(self, entry: TableEntry, key: str) -> None:
         if self._retained(entry):

@@ -1,25 +1,19 @@
-"""The part of `soma fix` that gives a project the latest edition and its preferred spellings."""
+"""The part of `soma fix` that applies the edits of diagnostics, in all files of a project."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
-
 from ...autofix import Fix
 from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
-from ...autofix.edition_upgrade import upgrade_fixes, with_edition
 from ...autofix.migration_digests import digest_fixes
 from ...autofix.private_names import private_name_fixes
 from ...autofix.typed_helpers import typed_helper_fixes
-from ...check import check
 from ...check.context import CheckContext
 from ...check.contracts.policies import check_policies
 from ...check.effects.workflow_secrets import check_workflow_secrets
-from ...check.legacy.changes import silent_changes
 from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
 from ...check.storage.query_costs import check_queries
@@ -32,55 +26,27 @@ from ...check.traps.synonyms import check_synonyms
 from ...check.types.time_units import check_time_units
 from ...check.types.type_errors import fixable_traps
 from ...frontend.base import limits
-from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...load import read_source
-from ...manifest import load_manifest
 from ...resolve.annotations.routes import served_cell
-from ..base.atomic_write import write_in_place
-from ..base.terminal import print_stderr, report_diagnostics
 from .folder_programs import FolderPrograms, Texts
 
 _FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
-_UNLOCATED = (
-    'note: edition 2028 rejects JSON input such as "5" for an Int, checks dynamic values against'
-    " declared types, shares all cells on PostgreSQL, and requires a token for the dashboard"
-)
 
 
-def upgrade(folder: FolderPrograms, accept_changes: bool = False) -> tuple[Fix, ...]:
-    """Move a project through each later edition, as far as it keeps its meaning. Raises OSError.
-
-    The manifest applies to every program in its folder, so all of them are upgraded or none is.
-    """
-    path = folder.main
-    manifest = path.parent / MANIFEST
-    if not manifest.is_file() or any(d.severity is Severity.ERROR for d in load_manifest(path)[1]):
-        return ()
-    fixes: list[Fix] = []
-    reached = original = edition_of(path) or ""
-    for edition in (later for later in EDITIONS if later > original):
-        if (applied := _upgrade_to(edition, folder, accept_changes)) is None:
-            break
-        write_in_place(manifest, with_edition(read_source(manifest), edition))
-        fixes, reached = fixes + applied, edition
-    if reached != original:
-        fixes.append(Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
-    if original != reached == LATEST:
-        print_stderr(_UNLOCATED)
-    if reached == LATEST:
-        fixes += _fix_private_names(folder) + _fix_generic_helpers(folder)
-        for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
-            fixes += _pin_names(folder, code)
-        fixes += _fix_warnings(folder)
+def fix_project(folder: FolderPrograms) -> tuple[Fix, ...]:
+    """Apply the fixes that add no error to any program of the folder. Raises OSError."""
+    fixes = _fix_private_names(folder) + _fix_generic_helpers(folder)
+    for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
+        fixes += _pin_names(folder, code)
+    fixes += _fix_warnings(folder)
     return tuple(fixes)
 
 
 def programs_with_migrations(folder: FolderPrograms) -> dict[Path, Program]:
     """Load the programs that may have migrations, for `keep_digests`."""
-    mains = folder.mains if edition_of(folder.main) else []
-    loaded = ((main, folder.load(main).program) for main in mains)
+    loaded = ((main, folder.load(main).program) for main in folder.mains)
     return {m: one for m, one in loaded if one and any("migrate" in s.text for s in one.sources)}
 
 
@@ -93,43 +59,6 @@ def keep_digests(folder: FolderPrograms, programs: dict[Path, Program]) -> list[
         folder.write(_applied({}, fixes))
         applied += chain(*fixes.values())
     return applied
-
-
-def _upgrade_to(edition: str, folder: FolderPrograms, accept_changes: bool) -> list[Fix] | None:
-    """Rewrite what an edition would change. Return None after reporting the obstacles."""
-    located: list[tuple[str, Fix]] = []
-    before: list[Diagnostic] = []
-    for main in folder.mains:
-        if (context := folder.context(main)) is not None:
-            program = context.program
-            before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
-            if edition == EDITIONS[0]:
-                located += upgrade_fixes(program)
-            else:
-                before += silent_changes(context)
-    affected = [d for d in before if edition in (CHANGED.get(d.code), rejected_since(d.code))]
-    changes = [d for d in affected if d.code in CHANGED and not d.edits]
-    undecided = {one.span for one in changes}
-    located += (fix_of(one) for one in affected if one.edits and one.span not in undecided)
-    found = _by_file(located)
-    try:
-        texts = _applied({}, found)
-    except ValueError:
-        print_stderr("the edition was not set: two rewrites overlap; resolve the warnings first")
-        return None
-    # Before 2028, a program runs despite most errors, so those that it already has do not matter.
-    known = {replace(d, span=None) for d in before if not behaviours_of(edition).checked_before_run}
-    errors = [d for d in folder.errors(texts, edition) if replace(d, span=None) not in known]
-    report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
-    if errors or (changes and not accept_changes):
-        print_stderr(
-            f"the edition was not set: edition {edition} rejects or changes the lines above"
-        )
-        if not errors:
-            print_stderr("if the new meanings are right, run `soma fix --accept-changes`")
-        return None
-    folder.write(texts)
-    return [fix for fixes in found.values() for fix in fixes]
 
 
 def _fixable(context: CheckContext) -> list[Diagnostic]:
@@ -195,7 +124,7 @@ def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) 
     """Apply fixes to their files and return them, or apply none if they would add an error."""
     if not (fixes := _by_file(located)):
         return []
-    allowed, texts = len(folder.errors({}, LATEST)), _applied({}, fixes)
+    allowed, texts = len(folder.errors({})), _applied({}, fixes)
     if not _adds_no_error(folder, texts, allowed):
         return []
     folder.write(texts)
@@ -203,7 +132,7 @@ def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) 
 
 
 def _adds_no_error(folder: FolderPrograms, texts: Texts, allowed: int) -> bool:
-    errors = folder.errors(texts, LATEST)
+    errors = folder.errors(texts)
     return len(errors) <= allowed and not any(error.code.startswith("E0") for error in errors)
 
 
@@ -231,7 +160,7 @@ def _without_new_errors(
 
     Usually one check clears them all. Otherwise bisection finds those that it does not.
     """
-    allowed, pending = len(folder.errors(texts, LATEST)), [fixes]
+    allowed, pending = len(folder.errors(texts)), [fixes]
     safe: list[tuple[str, Fix]] = []
     while pending:
         tried = pending.pop()
