@@ -5,22 +5,29 @@ The scripts beside this file say what is compared; each case runs in a folder of
 
 from __future__ import annotations
 
-import re
+import sys
 from pathlib import Path
 
 import pytest
 
-from tests.released.recordings import PROGRAMS, VERSIONS, succeeds
+from tests.released.recordings import HERE, PROGRAMS, VERSIONS, succeeds
 from tests.support.postgres import needs_postgres
 from tests.support.soak_cases import ci_keeps
 
-
-def stages_of(folder: Path) -> list[str]:
-    script = (folder / "data" / "open-released.sh").read_text("utf-8")
-    return re.findall(r"[\w-]+", re.findall(r"^STAGES=\((.*)\)$", script, re.M)[0])
-
-
-STAGES = [(version, stage) for version, folder in VERSIONS.items() for stage in stages_of(folder)]
+FIRST_STAGES = "rebuild one-stopped one-killed one-backup three-stopped three-killed three-backup"
+STARTER_STAGES = "killed cluster database backup-to-database recovery export"
+STAGES_BY_VERSION = {
+    "preview": FIRST_STAGES,
+    "0.1.0": FIRST_STAGES,
+    "0.2.0": "one three database shards backup-to-directory backup-to-database",
+    "0.3.0": "stopped killed three database backup-to-directory backup-to-database",
+    "0.4.0": "stopped killed database backup-to-directory",
+    "0.5.0": "killed cluster database backup-to-database",
+    "0.6.0": "killed cluster database backup-to-database export schema-file",
+    "0.7.0": STARTER_STAGES,
+    "0.8.0": f"{STARTER_STAGES} access-file",
+}
+STAGES = [(version, stage) for version in VERSIONS for stage in STAGES_BY_VERSION[version].split()]
 # The preview and 0.1.0 wrote format 1, and the preview's language is a part of that of 0.1.0.
 STAGES_IN_CI = [one for one in STAGES if one[0] != "preview" or one[1].endswith("-stopped")]
 PROGRAMS_IN_CI = [one for one in PROGRAMS if one[0] != "preview"]
@@ -39,16 +46,11 @@ def with_requirements(case):
 def test_released_data_opens_completely(
     version: str, stage: str, tmp_path: Path, script_soma: Path
 ) -> None:
-    succeeds(script_soma, tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
-
-
-@pytest.mark.slow
-def test_the_first_release_draws_ids_again_after_a_rollback(
-    tmp_path: Path, script_soma: Path
-) -> None:
-    """The first stage upgrades all three nodes, and the second rolls two of them back."""
-    script = Path(__file__).parent / "data" / "open-released.sh"
-    succeeds(script_soma, tmp_path, script, "three-stopped", "three-mixed")
+    folder = VERSIONS[version] / "data"
+    if (folder / "released.py").exists():
+        succeeds(script_soma, tmp_path, sys.executable, "-B", folder / "released.py", stage)
+    else:
+        succeeds(script_soma, tmp_path, folder / "open-released.sh", stage)
 
 
 @pytest.mark.slow
@@ -56,9 +58,12 @@ def test_the_first_release_draws_ids_again_after_a_rollback(
 def test_released_programs_print_the_recorded_output(
     version: str, program: str, tmp_path: Path, script_soma: Path
 ) -> None:
-    succeeds(script_soma, tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
+    folder = VERSIONS[version] / "programs"
+    if version == "preview":
+        succeeds(script_soma, tmp_path, folder / "run.sh", program)
+    else:
+        succeeds(script_soma, tmp_path, HERE / "run-programs.sh", folder, program)
 
 
 def test_all_recordings_are_collected() -> None:
-    assert len(STAGES) == 11 + 10 + 6 + 6 + 4 + 4 + 6
-    assert len(PROGRAMS) == 30 + 16 + 10 + 8 + 4 + 3 + 3
+    assert len(PROGRAMS) == 30 + 16 + 10 + 8 + 4 + 3 + 3 + 2

@@ -1,21 +1,19 @@
-"""Queries read the same indexes and rows as in 0.6.0, whichever version has compiled them."""
+"""Queries give the results of 0.2.0, and read the same indexes and rows as in 0.6.0."""
 
 import json
-import subprocess
 from itertools import product
 from pathlib import Path
 
 import pytest
 import trio
 
-from somart import App
+from somart import App, StandaloneEngine
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
-from somart.core.model.released_plans import released_terms
-from tests.support.programs import compile_text, imported_package
+from tests.support.programs import compile_file
 
 pytestmark = pytest.mark.slow
 
-FOLDER = Path(__file__).parent / "v0.6.0" / "shared-runtime"
+FOLDER = Path(__file__).parent / "v0.6.0" / "queries"
 
 
 @pytest.fixture(scope="module")
@@ -23,19 +21,6 @@ def recorded():
     recording = json.loads((FOLDER / "policies.json").read_text("utf-8"))
     recording["calls"]["searched(1)"][1] -= 1  # 0.6.0 loaded the match in order to count it
     return recording
-
-
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("released")
-    subprocess.run(["tar", "xf", FOLDER / "policies.tar.xz"], cwd=folder, check=True)
-    with imported_package(folder, "policies.program") as module:
-        yield module.PROGRAM
-
-
-@pytest.fixture(scope="module")
-def current():
-    return compile_text((FOLDER / "policies.cell").read_text("utf-8"), "2028")
 
 
 async def observed(spec):
@@ -54,13 +39,19 @@ async def observed(spec):
     return {"calls": calls, "indexes": indexes}
 
 
-@pytest.mark.parametrize("compiler", ["released", "current"])
-def test_results_reads_and_index_names_are_the_recorded_ones(compiler, recorded, request):
-    assert trio.run(observed, request.getfixturevalue(compiler)) == recorded
+def test_results_reads_and_index_names_are_the_recorded_ones(recorded):
+    assert trio.run(observed, compile_file(FOLDER / "policies.cell")) == recorded
 
 
-@pytest.mark.parametrize("handler", ["listed", "searched", "added", "scanned"])
-def test_both_forms_of_a_read_plan_decode_to_the_same_terms(released, current, handler):
-    text, _ = released.cells[0].soma_handlers[handler].read_plan
-    decode, _ = current.cells[0].soma_handlers[handler].read_plan
-    assert repr(released_terms(text)) == repr(decode())
+def test_local_and_shared_queries_give_the_recorded_results():
+    folder = Path(__file__).parent / "v0.2.0" / "queries"
+    spec = compile_file(folder / "queries.cell")
+
+    async def results():
+        with App(spec, StandaloneEngine(None)) as app:
+            calls = product(("Local", "Shared"), ("fill", "read"))
+            return [await app.invoke(cell, handler, []) for cell, handler in calls]
+
+    assert json.loads(json.dumps(trio.run(results))) == json.loads(
+        (folder / "results.json").read_text()
+    )

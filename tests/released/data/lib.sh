@@ -1,6 +1,7 @@
-# Servers on free ports, ended by their process ids. To be sourced; wants SOMA, WORK, `here` and `started=()`.
+# Servers on free ports, ended by their process ids. To be sourced; wants `started=()`.
 
-free_port() { python3 "$here/../../support/ports.py"; }
+support=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../support" && pwd)
+free_port() { python3 "$support/ports.py"; }
 
 end_all() {
     local one

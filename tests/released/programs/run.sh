@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the programs of this folder with a version of Soma, and compares what they print with what 0566303 printed.
+# Runs the programs of this folder with a version of Soma, and compares what they print with NAME.out.
 #     SOMA=/path/to/soma ./run.sh [NAME…]        exits with 0 only when all is the same
 # A program names its commands in lines that begin with `//$`: those of soma without the file (`run`, `run total 3`,
 # `test`, `verify` …), or requests to the program, which is served for them (`GET /path`, `POST /path BODY`).
@@ -45,7 +45,6 @@ failed=0
 for program in "$@"; do
     name=$(basename "$program" .cell)
     rm -rf .soma_data
-    [ -z "${UPGRADED:-}" ] || cp -r "$UPGRADED"/. .  # see test_upgrade.py
     while read -r line; do
         echo "\$ $line"
         read -r command rest <<<"$line"
@@ -63,9 +62,7 @@ for program in "$@"; do
     done < <(sed -n 's#^//\$ ##p' "$name.cell") >"$name.now"
     stop
     if [ -n "${RECORD:-}" ]; then cp "$name.now" "$here/$name.out"; fi
-    expected=$here/$name.out
-    if [ -n "${UPGRADED:-}" ] && [ -f "$UPGRADED/$name.out" ]; then expected=$UPGRADED/$name.out; fi
-    if diff -u "$expected" "$name.now" >"$name.diff"; then echo "ok   $name"; else
+    if diff -u "$here/$name.out" "$name.now" >"$name.diff"; then echo "ok   $name"; else
         echo "FAIL $name"
         sed 's/^/     /' "$name.diff"
         failed=1

@@ -75,7 +75,6 @@ def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interv
     spec = compile_text(
         f"cell Poll {{ memory {{ todo: Map<String, Int> [persistent] }} {interval}"
         " { for id in todo.keys { todo.delete(id) } } }",
-        edition=None,
     )
     with machine.process(spec) as app:
         before = app.portal.value.engine.last_ticket

@@ -12,7 +12,6 @@ from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_text
 
 ROWS = 6
@@ -33,15 +32,15 @@ OPEN = "filter(r => r.open == true)"
 
 
 @cache
-def program(work, edition=None):
-    return compile_text(PROGRAM.format(work=work), edition)
+def program(work):
+    return compile_text(PROGRAM.format(work=work))
 
 
-def rows_after(work, *calls, engine=None, count=ROWS, edition=None):
+def rows_after(work, *calls, engine=None, count=ROWS):
     """Run `work`, and make `calls` between its first two steps."""
 
     async def main():
-        with App(program(work, edition), engine) as app:
+        with App(program(work), engine) as app:
             await app.invoke("A", "fill", [count])
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(app.invoke, "A", "work")
@@ -135,9 +134,7 @@ def test_writes_by_the_loop_itself_skip_no_item(work):
     ],
 )
 def test_check_warns_where_rows_cannot_be_read_again(work, warns):
-    found = check(
-        load_text(PROGRAM.format(work=work), "a.cell", edition=LATEST).program, Manifest()
-    )
+    found = check(load_text(PROGRAM.format(work=work), "a.cell").program, Manifest())
     assert ("W225" in [one.code for one in found]) == warns
 
 
@@ -152,9 +149,9 @@ def test_check_warns_where_rows_cannot_be_read_again(work, warns):
 )
 def test_a_query_in_a_let_keeps_its_plan(work):
     source = PROGRAM.format(work=work).replace("on work()", "on work() [bounded]")
-    diagnostics = check(load_text(source, edition="2028").program, Manifest())
+    diagnostics = check(load_text(source).program, Manifest())
     assert "E471" not in [diagnostic.code for diagnostic in diagnostics]
-    rows = rows_after(work, ("change", "r4", "n", 40), ("remove", "r5"), edition="2028")
+    rows = rows_after(work, ("change", "r4", "n", 40), ("remove", "r5"))
     assert rows["r4"] == {"id": "r4", "n": 40, "open": True, "seen": True}
     assert list(rows) == seen(rows) == ["r0", "r1", "r2", "r3", "r4"]
 
@@ -168,5 +165,5 @@ def test_a_query_in_a_let_keeps_its_plan(work):
     ],
 )
 def test_a_query_in_a_let_is_not_run_again_by_later_steps(loop):
-    rows = rows_after(f"let before = rows.values  {loop}", ("remove", "r5"), edition="2028")
+    rows = rows_after(f"let before = rows.values  {loop}", ("remove", "r5"))
     assert seen(rows) == ["r0", "r1", "r2", "r3", "r4"]

@@ -10,7 +10,6 @@ from somac.frontend.program import sections
 from somac.load import load_text
 from somac.reports.describe import describe
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import manual_transition
 from tests.support.programs import compile_program
 
@@ -39,7 +38,7 @@ def shop(condition):
 
 
 def app_of(source, **options):
-    program = load_text(source, edition=None).program
+    program = load_text(source).program
     assert not list(enforcement_errors(program))
     return App(compile_program(program, **options))
 
@@ -160,9 +159,7 @@ def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma_on)
 )
 def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     source = shop(BALANCED).replace(old, new, 1)
-    assert [
-        found.code for found in enforcement_errors(load_text(source, edition=LATEST).program)
-    ] == [code]
+    assert [found.code for found in enforcement_errors(load_text(source).program)] == [code]
     done = soma_on(source, "run", "booked")
     assert done.code == 1
     assert 'rule "r" cannot be enforced' in done.output
@@ -182,7 +179,7 @@ def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     ],
 )
 def test_a_list_literal_stays_an_expression(written, annotations):
-    program = load_text(f'cell A {{ rule "r" {written} }}', edition=LATEST).program
+    program = load_text(f'cell A {{ rule "r" {written} }}').program
     [rule] = sections(program.cells[0], n.DataRule)
     assert rule.annotations == annotations
     assert describe(program)["cells"][0]["rules"][0]["properties"] == list(annotations)

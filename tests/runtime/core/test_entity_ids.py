@@ -51,7 +51,7 @@ def test_an_entity_writes_its_own_row(key, new, place, code, tmp_path, monkeypat
     monkeypatch.chdir(tmp_path)
     text = PROGRAM.replace(place, code).replace("KEY", key).replace("NEW", new)
     Path("app.cell").write_text(text.replace("EFFECT", "()").replace("TIMEOUT", ""))
-    Path("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    Path("soma.toml").write_text('[package]\nname = "app"\n')
     assert (invoke(["check", "app.cell"]), invoke(["test", "app.cell"])) == (
         0,
         0,

@@ -15,7 +15,6 @@ import trio.testing
 from somac.load import load_text
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.core.jobs.job_admin import list_jobs, retry_jobs
@@ -120,8 +119,8 @@ class Provider:
 
 
 @cache
-def program(edition: str | None = LATEST) -> ProgramSpec:
-    return compile_text(SHOP, path="shop.cell", edition=edition)
+def program() -> ProgramSpec:
+    return compile_text(SHOP, path="shop.cell")
 
 
 @pytest.fixture
@@ -182,14 +181,11 @@ def run(
     body: Callable[[Shop], Awaitable[None]],
     app: App | None = None,
     job_owner: JobOwnership | None = None,
-    edition: str | None = LATEST,
 ) -> Shop:
     """Runs the body beside the dispatcher."""
 
     async def main() -> Shop:
-        with app or App(
-            program(edition=edition), StandaloneEngine(None, clock=WallClock())
-        ) as opened:
+        with app or App(program(), StandaloneEngine(None, clock=WallClock())) as opened:
             shop = Shop(opened, job_owner)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(shop.carry_out)
@@ -252,7 +248,7 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
         await shop.until(20)
         assert await shop.call("state_of", "a") == "paid"  # by this program, which looks no further
 
-    run(body, edition=None)
+    run(body)
     assert len(provider.asked) == 3
 
 
@@ -560,7 +556,7 @@ def test_job_arguments_are_encrypted_if_a_slot_is(tmp_path: Path) -> None:
     }
     """
     for number, secret in enumerate((", encrypted", "")):
-        loaded = load_text(source.replace(" SECRET", secret), "cards.cell", edition=LATEST)
+        loaded = load_text(source.replace(" SECRET", secret), "cards.cell")
         assert loaded.program is not None
         spec = compile_program(loaded.program)
         with App(spec, StandaloneEngine(tmp_path / str(number))) as app:

@@ -1,14 +1,12 @@
-"""Keys and entity ids that begin with `__` in each edition."""
+"""Keys and entity ids that begin with `__`."""
 
 import random
 
 import pytest
-import trio
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
-from somart.core.operations.status.entity_view import describe_entity
 from somart.core.values.slot_keys import ESCAPE
 from tests.support.programs import compile_text
 
@@ -32,15 +30,14 @@ PROGRAM = """cell A {
 KEYS = ["", "A", "_", "_^", "_^z", ESCAPE, f"{ESCAPE}__a", "__", "___", "__a", "__b", "_`", "a"]
 
 
-def app_of(edition, data=None, source=PROGRAM):
-    spec = compile_text(source, edition=edition)
+def app_of(data=None, source=PROGRAM):
+    spec = compile_text(source)
     return App(spec, StandaloneEngine(data))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_a_slot_behaves_like_a_sorted_dict_for_any_key(edition):
-    app, model, rng = app_of(edition), {}, random.Random(1)
+def test_a_slot_behaves_like_a_sorted_dict_for_any_key():
+    app, model, rng = app_of(), {}, random.Random(1)
     for _ in range(300):
         key, number = rng.choice(KEYS), rng.randrange(3)
         if number:
@@ -57,21 +54,11 @@ def test_a_slot_behaves_like_a_sorted_dict_for_any_key(edition):
         ]
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
-def test_capacity_counts_every_key(edition):
-    app = app_of(edition)
+def test_capacity_counts_every_key():
+    app = app_of()
     assert [app.call("A", "book", [key]) for key in ("__a", "__b", "__a")] == [1, 1, 2]
     with pytest.raises(SomaError, match=r'capacity.* set\("__c"\)'):
         app.call("A", "book", ["__c"])
-
-
-def test_rows_survive_an_edition_upgrade_and_its_rollback(tmp_path):
-    for number, (edition, listed) in enumerate([(None, []), ("2028", ["__a"]), (None, ["__a"])]):
-        app = app_of(edition, tmp_path)
-        assert app.call("A", "read", ["__a"])[0] == ({"k": "__a", "n": number} if number else None)
-        app.call("A", "put", ["__a", number + 1])
-        assert app.call("A", "read", ["__a"])[3] == listed
-        app.close()
 
 
 ORDERS = """cell A {
@@ -87,7 +74,7 @@ ORDERS = """cell A {
 
 def test_max_instances_counts_every_id():
     source = ORDERS.replace("order {", f"order [max_instances({len(KEYS)})] {{")
-    app = app_of("2028", source=source)
+    app = app_of(source=source)
     for key in KEYS:
         app.call("A", "put", [key])
     for count, key in enumerate(KEYS, 1):
@@ -97,24 +84,12 @@ def test_max_instances_counts_every_id():
         app.call("A", "pay", ["__c"])
     assert app.call("A", "erase", ["__a"])
     assert app.call("A", "pay", ["__c"]) == "__c"
-    with pytest.raises(SomaError, match="allows no id that begins with __"):
-        app_of("2027", source=source).call("A", "pay", ["__a"])
 
 
 def test_an_enforced_rule_lists_every_id():
     rule = 'rule "r" [enforced] get_status(_id) == "new" || rows.has("a")\n'
-    app = app_of("2028", source=ORDERS.replace("on put", f"{rule} on put"))
+    app = app_of(source=ORDERS.replace("on put", f"{rule} on put"))
     app.call("A", "put", ["a"])
     app.call("A", "pay", ["__a"])
     with pytest.raises(SomaError, match='rule "r" violated'):
         app.call("A", "drop", ["a"])
-
-
-@pytest.mark.parametrize("editions", [(None, "2028", "2027"), ("2028", None, "2028")])
-def test_an_entity_keeps_its_state_and_history_across_editions(editions, tmp_path):
-    for count, edition in enumerate(editions, 1):
-        app = app_of(edition, tmp_path, ORDERS)
-        app.call("A", "pay", ["__a"])
-        (found,) = trio.run(describe_entity, app, "__a")
-        assert (found["id"], found["state"], len(found["history"])) == ("__a", "paid", count)
-        app.close()

@@ -172,7 +172,7 @@ def test_random_pipelines_give_the_same_results_with_indexes(
 ) -> None:
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
     # Errors are compared too, and an edition may skip the row that causes one (`lazy_queries`).
-    spec = compile_text(PROGRAM.format(handlers="".join(pairs)), edition=None)
+    spec = compile_text(PROGRAM.format(handlers="".join(pairs)))
     with TemporaryDirectory() as folder, App(spec, StandaloneEngine(folder, cache=cache)) as app:
         for key, row in rows.items():
             app.call("Shop", "put", (key, row))

@@ -18,7 +18,6 @@ cell Site {
     memory { users: Map<String, Map> [persistent]  tasks: Map<String, Task> [persistent] }
     on put(id: String, user: Map) { users.set(id, user) }
 }""",
-    edition=None,
 )
 
 

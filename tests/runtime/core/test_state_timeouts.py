@@ -174,7 +174,7 @@ cell Leases {
 @pytest.mark.slow
 @pytest.mark.parametrize("renewed", [False, True])
 def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed: bool) -> None:
-    with machine.process(compile_text(LEASES, edition=None)) as app:
+    with machine.process(compile_text(LEASES)) as app:
         for entity in ("a", "b", "__c"):
             app.Leases.take(entity)
             app.clock.move(seconds=1)
@@ -202,9 +202,9 @@ def test_many_entities_that_arrived_together_time_out_after_a_restart(machine: M
 @pytest.mark.slow
 def test_any_id_times_out_even_if_it_arrived_before_the_block_existed(machine: Machine) -> None:
     without = "\n".join(line for line in SHOP.splitlines() if "after" not in line)
-    with machine.process(compile_text(without, "2028")) as app:
+    with machine.process(compile_text(without)) as app:
         app.Shop.place("__a")
-    with machine.process(compile_text(SHOP, "2028")) as app:
+    with machine.process(compile_text(SHOP)) as app:
         app.Shop.place("__b")
         app.Shop.place("\x1f__b")
         app.clock.move(days=2)

@@ -35,10 +35,8 @@ def test_a_property_that_the_program_defines_is_not_enforced(soma_on):
     assert soma_on("cell property unique { }\n" + source, "run") == (0, "2\n", "")
 
 
-def test_weak_consistency_is_rejected_under_the_edition(soma_on, tmp_path):
+def test_weak_consistency_is_rejected(soma_on):
     source = users("persistent, unique(email)", "scale { replicas: 3, consistency: eventual }")
     done = soma_on(source, "check")
-    assert done.code == 0
+    assert done.code == 1
     assert "cannot be enforced" in done.output
-    (tmp_path / "soma.toml").write_text('edition = "2027"')
-    assert soma_on(source, "check").code == 1

@@ -43,7 +43,7 @@ on parse_declared(text: String) -> Any [python("json:loads"), raises("ValueError
 
 
 def run(folder, command, source):
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     (folder / "app.cell").write_text(source)
     return invoke([command, str(folder / "app.cell")])
 

@@ -17,8 +17,8 @@ from tests.backends.postgres.sharded_nodes import compiled
 
 
 class Service:
-    def __init__(self, source, edition="2028", data=None, **engine):
-        self.app = App(compiled(source, edition), StandaloneEngine(data, **engine))
+    def __init__(self, source, data=None, **engine):
+        self.app = App(compiled(source), StandaloneEngine(data, **engine))
         self.lines = []
 
     def __call__(self, handler, *args):

@@ -41,7 +41,7 @@ ROWS = 1500
 def test_kills_while_staging_and_publishing(backend, tmp_path, request):
     url = request.getfixturevalue("database_url") if backend == "postgres" else None
     (tmp_path / "app.cell").write_text(SHOP)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     ring = "".join(f"{n},user{n},{n % ROWS + 1}\n" for n in range(1, ROWS + 1))
     (tmp_path / "users.csv").write_text(f"id,email,partner\n{ring}9000,user7,1\n")
     serve = ["-c", WITH_SMALL_STEPS, "serve", str(tmp_path / "app.cell")]

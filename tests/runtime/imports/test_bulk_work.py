@@ -56,7 +56,7 @@ cell Shop {
 @pytest.fixture(params=["embedded", "postgres"])
 def start(request, tmp_path):
     (tmp_path / "app.cell").write_text(SHOP)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     url = request.getfixturevalue("database_url") if request.param == "postgres" else None
     return lambda: ServedNode(tmp_path, "node", url, program=tmp_path / "app.cell")
 
@@ -128,6 +128,6 @@ def test_the_search_runs_the_batches_of_a_job():
         on begin() [POST "/begin"] { later fill() }
         on fill() { each 1 n in [1, 2] { counts.set(n, n) } }
     }"""
-    program = load_text(source, edition="2028").program
+    program = load_text(source).program
     findings = explore(program, Manifest(), SearchBudget(2)).findings
     assert [finding.prop for finding in findings if finding.status == "fail"] == ["small"]

@@ -42,7 +42,7 @@ DIGESTS = {key: sha256(content).hexdigest() for key, content in CONTENTS.items()
 def serving(folder, *options, source=PROGRAM, url=""):
     """Yield a client of a node that has the files, and the node's address for commands."""
     (program := folder / "app.cell").write_text(source)
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     with (
         ServedNode(folder, "a", url, "-p", str(free_port()), *options, program=program) as node,
         httpx.Client(

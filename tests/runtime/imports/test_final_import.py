@@ -94,7 +94,7 @@ def test_the_way_out_works_on_a_running_service(backend, source, tmp_path, capsy
     url = request.getfixturevalue("database_url") if backend == "postgres" else ""
     scale = "" if backend == "embedded" else "scale { replicas: 2, consistency: strong }"
     (project := tmp_path / "app").mkdir()
-    (project / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (project / "soma.toml").write_text('[package]\nname = "shop"\n')
     (program := project / "main.cell").write_text(f"{SHOP[:-1]} {scale} }}")
     with ExitStack() as stack:
 

@@ -21,7 +21,7 @@ cell Shop {
 
 
 def seeded(body):
-    shop = Service(SOURCE.replace("BODY", body), "2027")
+    shop = Service(SOURCE.replace("BODY", body))
     shop("seed")
     return shop, lambda: shop("add", {"name": "new"}, {"id": 1})
 
@@ -75,7 +75,7 @@ def test_a_write_that_may_be_an_update_succeeds(body):
 )
 @pytest.mark.slow
 def test_a_test_block_may_replace_a_new_row(statements, tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     (tmp_path / "main.cell").write_text(f"""cell A {{
         memory {{ runs: Map<Int, String> [persistent] }}
         on create() -> Int {{ let id = next_id()  runs.set(id, "new")  id }}

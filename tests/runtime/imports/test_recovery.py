@@ -77,7 +77,7 @@ class Shop:
         self.folder = folder
         self._database = ["--database", url] if url else []
         self._program = folder / "app.cell"
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
         self._program.write_text(PROGRAM)
         serve = partial(ServedNode, folder, "a", url, "-p", str(free_port()), program=self._program)
         with serve() as self.node:
@@ -266,7 +266,7 @@ cell Shop {
 
 def test_a_slot_that_has_the_tenant_only_in_its_keys_comes_back(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (program := tmp_path / "main.cell").write_text(NUMBERED)
     with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
         for org in 1, 2:
@@ -280,7 +280,7 @@ def test_a_slot_that_has_the_tenant_only_in_its_keys_comes_back(tmp_path, monkey
 
 def test_after_a_rollback_the_slots_of_the_newer_version_are_named(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     program = tmp_path / "main.cell"
     serve = partial(ServedNode, tmp_path, "a", "", "-p", str(free_port()), program=program)
     slots = "memory { plans: Map<Int, Int> [persistent]  unused: Map<Int, Int> [persistent]"
@@ -299,7 +299,7 @@ def test_after_a_rollback_the_slots_of_the_newer_version_are_named(tmp_path, mon
 
 def test_a_row_follows_renames_new_keys_and_a_backfill(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (program := tmp_path / "main.cell").write_text(BEFORE)
     serve = partial(ServedNode, tmp_path, "a", "", "-p", str(free_port()), program=program)
     with serve() as node:
@@ -341,7 +341,7 @@ cell Shop [user] {
 
 def test_a_declared_tenant_enters_new_data_with_its_secrets_and_ids(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (program := tmp_path / "main.cell").write_text(DECLARED)
     serve = partial(ServedNode, tmp_path, program=program)
     with serve("a", "", "-p", str(free_port())) as node:
@@ -382,7 +382,7 @@ cell Shop {
 def test_the_advice_on_cleared_links_and_unfinished_runs_works(tmp_path):
     program, backup = tmp_path / "app.cell", tmp_path / "monday.json"
     keys = tmp_path / "keys"
-    manifest = f'[package]\nname = "app"\nedition = "2028"\n[auth]\nkeys = "file:{keys}"\n'
+    manifest = f'[package]\nname = "app"\n[auth]\nkeys = "file:{keys}"\n'
     (tmp_path / "soma.toml").write_text(manifest)
     key = call_soma("auth", "new", "ann", "--role", "operator", "--keys", keys).check().out.strip()
     program.write_text(LINKED)

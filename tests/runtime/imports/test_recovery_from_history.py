@@ -167,7 +167,7 @@ TENANT = "--into", "orgs", "--tenant", "1"
 @contextmanager
 def shop_in(folder, program=PROGRAM):
     """Serve two organisations, and back up the notes 1, 2 and 3 of the first."""
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     (folder / "main.cell").write_text(program)
     with ExitStack() as stack:
         shop = Service(folder, stack)
@@ -335,7 +335,7 @@ cell Shop {
 
 
 def test_typed_keys_and_encrypted_values_come_back_without_a_second_life(tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "main.cell").write_text(SECRETS)
     with ExitStack() as stack:
         shop = Service(tmp_path, stack)

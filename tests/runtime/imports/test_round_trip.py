@@ -79,12 +79,11 @@ DATA = st.tuples(
 )
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
 @settings(max_examples=5, phases=[Phase.generate])  # shrinking takes minutes
 @given(data=DATA, events=st.lists(ANY, max_size=3), entity=TEXT)
-def test_every_type_survives_every_format(edition, tmp_path_factory, data, events, entity):
+def test_every_type_survives_every_format(tmp_path_factory, data, events, entity):
     folder = tmp_path_factory.mktemp("export")
-    old = Service(SOURCE, edition, folder / "data")
+    old = Service(SOURCE, folder / "data")
     with old.app:
         for number, rows in enumerate(data):
             for row in rows:
@@ -93,7 +92,7 @@ def test_every_type_survives_every_format(edition, tmp_path_factory, data, event
             old("log", event)
         old("pay", entity)
         for form in ("csv", "jsonl", "sqlite"):
-            new = Service(SOURCE, edition)
+            new = Service(SOURCE)
             assert new.load(old.export(folder / f"out.{form}", form))[2] == 0, new.lines
             for pair in zip(old("everything", entity), new("everything", entity), strict=True):
                 assert identity(pair[0]) == identity(pair[1]), form
@@ -101,7 +100,7 @@ def test_every_type_survives_every_format(edition, tmp_path_factory, data, event
 
 @pytest.fixture
 def notes(tmp_path):
-    service = Service(SOURCE, "2027", tmp_path / "data")
+    service = Service(SOURCE, tmp_path / "data")
     with service.app:
         for number, text in enumerate(["007", "1e5", "SEPT2", "1/2", "TRUE", "5%", " a", "7 up"]):
             service("note", number, text, Decimal("9.50") + 20 * number)

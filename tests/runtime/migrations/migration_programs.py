@@ -11,7 +11,6 @@ import pytest
 from somac.check.passes import check
 from somac.cli.pipeline.compile_pipeline import read
 from somac.frontend.diagnostics import Severity
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_program
 
 HANDLERS = """
@@ -71,22 +70,21 @@ def strong(source):
     return source.replace("    on put(", f"{STRONG}\n on put(", 1)
 
 
-def loaded(source, edition=LATEST):
+def loaded(source):
     with tempfile.TemporaryDirectory() as folder:
-        manifest = '[package]\nname = "shop"\n' + (f'edition = "{edition}"\n' if edition else "")
-        Path(folder, "soma.toml").write_text(manifest)
+        Path(folder, "soma.toml").write_text('[package]\nname = "shop"\n')
         Path(folder, "app.cell").write_text(source)
         return read(f"{folder}/app.cell")
 
 
-def errors_of(source, edition=LATEST):
-    unit = loaded(source, edition)
+def errors_of(source):
+    unit = loaded(source)
     return [d for d in check(unit.program, unit.manifest) if d.severity is Severity.ERROR]
 
 
 @cache
-def spec_of(source, edition=LATEST):
-    unit = loaded(source, edition)
+def spec_of(source):
+    unit = loaded(source)
     return compile_program(unit.program, unit.manifest)
 
 

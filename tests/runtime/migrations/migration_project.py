@@ -27,7 +27,7 @@ class Project:
         self.root, self._capsys = root, capsys
         self.main = root / "app" / "main.cell"
         self.main.parent.mkdir(parents=True)
-        (root / "app" / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        (root / "app" / "soma.toml").write_text('[package]\nname = "shop"\n')
         self.main.write_text(text)
         self.deploy()
 

@@ -9,15 +9,14 @@ import trio
 
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.migrations.runner import CellRunner, run_pending
 from somart.core.schema.start import check_schema_blocking
 from tests.runtime.migrations.migration_programs import spec_of
 from tests.runtime.migrations.version_pairs import MANIFEST_END
 
 
-def opened(source, folder, edition=LATEST):
-    return App(spec_of(source, edition=edition), StandaloneEngine(folder))
+def opened(source, folder):
+    return App(spec_of(source), StandaloneEngine(folder))
 
 
 def call(app, handler, *args):
@@ -52,10 +51,10 @@ def counters(*migrations):
 TIMES = "migrate 1 { convert cents(old: Int) { old * 100 } }"
 
 
-def started(source, folder, *words, edition=LATEST):
-    with opened(source, folder, edition=edition) as app:
+def started(source, folder, *words):
+    with opened(source, folder) as app:
         check_schema_blocking(app, pytest.fail)
         return call(app, *words)
 
 
-MANIFEST = f'[package]\nname = "shop"\nedition = "2028"\n{MANIFEST_END}'
+MANIFEST = f'[package]\nname = "shop"\n{MANIFEST_END}'

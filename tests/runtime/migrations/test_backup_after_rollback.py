@@ -14,7 +14,7 @@ from tests.runtime.migrations.version_pairs import MANIFEST_END, SCALE
 
 pytestmark = pytest.mark.slow
 
-MANIFEST = f'[package]\nname = "shop"\nedition = "2028"\n{MANIFEST_END}'
+MANIFEST = f'[package]\nname = "shop"\n{MANIFEST_END}'
 OLD = f"""cell Shop {{ {SCALE}
     memory {{ approved: Map<String, Bool> [persistent] }}
     on ping() {{ 1 }}

@@ -225,7 +225,7 @@ def test_members_connect_across_a_change_of_unique_only():
 )
 def test_the_plan(tmp_path, monkeypatch, capsys, on_data, source, actions, is_rolling, rollback):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "old.cell").write_text(PLAIN.replace("user: Any", "user: User"))
     (tmp_path / "new.cell").write_text(source)
     assert run_command(["run", "old.cell", "put", "a", json.dumps(ANN)]) == 0
@@ -245,7 +245,7 @@ def test_the_plan_shows_computed_columns_and_held_migrations(tmp_path, monkeypat
     added = """on odd() { rows.values |> filter(r => r.n % 2 == 1) }
         migrate 1 [hold] { convert rows(r: R) { r }  revert rows(r: R) { r } }"""
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "old.cell").write_text(old)
     (tmp_path / "new.cell").write_text(old.replace("memory", f"{added} memory"))
     assert run_command(["migrate", "--check", "old.cell", "new.cell"]) == 0

@@ -11,7 +11,6 @@ import pytest
 from somac.cli import run_command
 from somac.formatter import format_text
 from somart import SomaError
-from somart.core.base.editions import LATEST
 from tests.runtime.migrations.migration_programs import digest_of
 from tests.runtime.migrations.migration_steps import (
     TIMES,
@@ -38,14 +37,14 @@ OTHER = "migrate 1 { convert cents(old: Int) { old + 1 } } migrate 2"
 @pytest.fixture
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("soma.toml").write_text('[package]\nname = "shop"\nedition = "2027"\n')
+    Path("soma.toml").write_text('[package]\nname = "shop"\n')
     started(counters(), tmp_path / ".soma_data", "put", "a", 5)
     return tmp_path / ".soma_data"
 
 
-def migrate(source, data, edition=LATEST):
-    started(source, data, "one", "a", edition=edition)
-    with opened(source, data, edition=edition) as app:
+def migrate(source, data):
+    started(source, data, "one", "a")
+    with opened(source, data) as app:
         finish(app)
 
 
@@ -133,10 +132,10 @@ def begun(tmp_path):
 
 
 def test_a_migration_that_release_0_2_0_began_finishes_and_gets_a_digest(begun):
-    with opened(counters(TIMES), begun, edition="2027") as app:
+    with opened(counters(TIMES), begun) as app:
         assert sum(type(row) is int for row in stored(app, "cents").values()) == 6
-    migrate(counters(TIMES), begun, edition="2027")
-    with opened(counters(TIMES), begun, edition="2027") as app:
+    migrate(counters(TIMES), begun)
+    with opened(counters(TIMES), begun) as app:
         assert stored(app, "cents") == {str(n): 100 * n for n in range(10)}
     with pytest.raises(SomaError, match="differs"):
-        opened(counters(TIMES.replace("100", "10")), begun, edition="2027")
+        opened(counters(TIMES.replace("100", "10")), begun)

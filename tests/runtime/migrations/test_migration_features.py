@@ -227,7 +227,7 @@ def test_a_job_a_backup_and_an_operators_fix_during_a_migration(tmp_path):
     jobs = """
         on soon() { later double("d") }
         on double(id: String) { rows.set(id, 2 * (rows.get(id) ?? 0)) }"""
-    source, manifest = shop(CENTS, jobs + TIMES), '[package]\nname = "nodes"\nedition = "2027"\n'
+    source, manifest = shop(CENTS, jobs + TIMES), '[package]\nname = "nodes"\n'
     with Cluster(build(source, tmp_path / "app", manifest), tmp_path) as cluster:
         node = cluster.add()
         fill(shop(CENTS), node.data, AMOUNTS | {"d": 3})

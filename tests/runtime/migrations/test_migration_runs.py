@@ -138,14 +138,14 @@ PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 @pytest.mark.parametrize("steps", one_quick(4, 0, 2, 6, 8))
 @pytest.mark.parametrize("hides", ["", 'on tail() { cents.get("__tail") }'])
 def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps, hides):
-    with opened(counters(hides), tmp_path, edition="2027") as app:
+    with opened(counters(hides), tmp_path) as app:
         for key in ("a", "b", "c", "__hidden"):
             call(app, "put", key, 2)
-    with opened(counters(hides, TIMES), tmp_path, edition="2027") as app:
+    with opened(counters(hides, TIMES), tmp_path) as app:
         for _ in range(steps):
             step(app, size=2)
         call(app, "put", "b", 5)
-    with opened(counters(hides, TIMES, PLUS), tmp_path, edition="2027") as app:
+    with opened(counters(hides, TIMES, PLUS), tmp_path) as app:
         call(app, "put", "c", 7)
         call(app, "put", "__new", 9)
         remains = True
@@ -347,7 +347,7 @@ def test_the_plan_follows_strings_through_earlier_conversions(tmp_path, row, ste
 
 
 def test_a_conversion_from_any_parses_a_row_of_json_for_a_typed_slot(tmp_path):
-    with opened(UNTYPED.replace("MIGRATION", ""), tmp_path, edition=None) as app:
+    with opened(UNTYPED.replace("MIGRATION", ""), tmp_path) as app:
         call(app, "put", '{"a": 1}')
     typed = UNTYPED.replace("String, Any>", "String, Map>")
     repair = "migrate 1 { convert notes(old: Any) { { ...old, b: 2 } } }"

@@ -10,7 +10,6 @@ from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.load import load_text
 from somac.lsp.outline import outline
-from somart.core.base.editions import LATEST
 from somart.core.bus.program_fingerprint import difference, digests_of
 from tests.runtime.migrations.migration_programs import NEW, OLD, errors_of, loaded, spec_of, strong
 from tests.support.module_printer import print_module
@@ -27,9 +26,8 @@ def converting(body):
     }}"""
 
 
-def test_a_migration_passes_the_check_only_with_an_edition():
-    assert errors_of(strong(NEW), edition="2027") == []
-    assert [d.message for d in errors_of(NEW, edition=False)] == ["migrations need an edition"]
+def test_a_migration_passes_the_check():
+    assert errors_of(strong(NEW)) == []
 
 
 @pytest.mark.parametrize(
@@ -99,7 +97,7 @@ def test_the_formatter_and_the_printer_keep_a_migration():
 
 def test_the_new_words_remain_names():
     text = "cell A { on migrate(convert: Int, into: Int) { let hold = convert + into hold } }"
-    assert load_text(text, edition=LATEST).diagnostics == ()
+    assert load_text(text).diagnostics == ()
 
 
 def test_the_outline_shows_a_migration_but_not_its_handlers():

@@ -51,7 +51,7 @@ def report(old, new):
 @pytest.fixture
 def migrate(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
 
     def run(old, new, *options):
         (tmp_path / "old.cell").write_text(old or "")

@@ -44,7 +44,7 @@ OPTIONAL = ["fax: String?", 'fax: String = ""', "telefax: String? [was fax]"]
 
 def shop(field="", param=""):
     source = PROGRAM.replace("FIELD", field and f", {field}").replace("PARAM", param)
-    return spec_of(source, "2028")
+    return spec_of(source)
 
 
 def begin(field, data):

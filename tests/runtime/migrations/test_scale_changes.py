@@ -70,7 +70,7 @@ def test_one_verdict(tmp_path, capsys, old, members):
         found = json.loads(capsys.readouterr().out)["findings"]
         return {f"{one['text']}: {one['hint']}": one["weight"] for one in found}
 
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "old.cell").write_text(program(*old))
     trio.run(start_and_add, tmp_path / "data", members, program(*old), "a")
     for number, (new, size) in enumerate(CHANGES[old].items()):

@@ -87,7 +87,7 @@ def test_a_field_is_copied_back_only_to_where_it_came_from(tmp_path):
 def test_a_held_node_is_ready_if_it_can_write(tmp_path, capsys, fields, result, more, row, verdict):
     first, second = shop(FIELDS), converting(fields, result, more, "[hold]")
     is_ready = "ready" not in verdict
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2027"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "old.cell").write_text(first)
     (tmp_path / "new.cell").write_text(second)
     started(first, tmp_path / "data", "put", "a", ANN)

@@ -30,7 +30,7 @@ def test_a_move_needs_a_job_or_a_timeout(tmp_path, monkeypatch, capsys, job, tim
     monkeypatch.chdir(tmp_path)
     buy = f'on buy(id: String) {{ transition(id, "review")  {job} }}'
     move = f"migrate 1 {{ convert state order {{ review -> paying }} }} {timeout}"
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     for name, states, more in (("old", "new -> review -> done", buy), ("new", "", move)):
         (tmp_path / f"{name}.cell").write_text(SHOP.replace("STATES", states).replace("MORE", more))
     assert run_command(["run", "old.cell", "buy", "a"]) == 0

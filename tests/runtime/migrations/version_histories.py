@@ -196,7 +196,7 @@ class Team:
         self._folder.mkdir()
         self._main = self._folder / "main.cell"
         self._main.write_text(PROGRAM + (SCALE if is_scaled else ""))
-        manifest = '[package]\nname = "shop"\nedition = "2028"\nentry = "main.cell"\n'
+        manifest = '[package]\nname = "shop"\nentry = "main.cell"\n'
         (self._folder / "soma.toml").write_text(manifest)
 
     def versions(self, script):

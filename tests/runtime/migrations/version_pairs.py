@@ -20,7 +20,6 @@ LIBRARY = "cell Library { on version() { 1 } }"
 
 SERVICE = """[package]
 name = "shop"
-edition = "2028"
 [auth]
 secret = "env:SHOP_SECRET"
 # end of soma.toml

@@ -6,7 +6,6 @@ import pytest
 import trio
 
 from somart import SomaError
-from somart.core.base.editions import LATEST
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.validation import Validation
 from tests.backends.stores.embedded_cluster import embedded_nodes
@@ -55,13 +54,13 @@ class Backend:
             yield [node.app for node in nodes]
 
     @asynccontextmanager
-    async def deploy(self, source, edition=LATEST):
+    async def deploy(self, source):
         """Start a program, in which `SCALE(a, b)` names the slots to shard."""
         head, _, rest = source.partition("SCALE(")
         slots, _, tail = rest.partition(")")
         shard = f"shard: {slots}, " if slots else ""
         scale = f"scale {{ replicas: 1, {shard}consistency: strong }}"
-        spec = compiled(head + (scale if self.name != "node" else "") + tail, edition)
+        spec = compiled(head + (scale if self.name != "node" else "") + tail)
         hosts = {"node": on_disk(self._folder), "raft": self._raft}
         host = hosts.get(self.name) or on_postgres(self.urls, 1)
         async with host(spec) as apps, trio.open_nursery() as nursery:

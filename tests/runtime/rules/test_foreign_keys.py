@@ -47,15 +47,11 @@ cell Shop {
 LOCAL = BLOG.replace("SCALE(users, posts, notes, likes)", "")
 
 
-@pytest.mark.parametrize(
-    ("backend", "edition"),
-    [("node", None), ("node", "2028"), ("raft", "2028"), ("postgres", "2027"), ("shards", "2028")],
-    indirect=["backend"],
-)
+@pytest.mark.parametrize("backend", ["node", "raft", "postgres", "shards"], indirect=True)
 @pytest.mark.slow
-def test_restrict_and_cascade(backend, edition):
+def test_restrict_and_cascade(backend):
     async def test():
-        async with backend.deploy(BLOG, edition) as shop:
+        async with backend.deploy(BLOG) as shop:
             await shop("enrol", "ann", 1)
             await shop("enrol", "bob", 2)
             for note in ((1, 1, None), (2, 2, 1), (3, 2, 2), (1, 1, 3), (4, 2, None)):
@@ -86,9 +82,8 @@ def test_a_cascade_respects_the_slots_that_it_reaches(old, new, message):
     assert app.call("Shop", "sizes") == [1, 1, 0, 1]
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
-def test_the_generated_rules_cause_no_diagnostics(edition):
-    found = check(load_text(LOCAL, edition=edition).program, Manifest())
+def test_the_generated_rules_cause_no_diagnostics():
+    found = check(load_text(LOCAL).program, Manifest())
     assert not [one for one in found if one.code != "A439" and 5 < one.span.line < 12]
 
 
@@ -109,7 +104,7 @@ def test_formatting():
     ],
 )
 def test_an_invalid_declaration(written, said):
-    loaded = load_text(LOCAL.replace("author -> users, cascade", written), edition="2028")
+    loaded = load_text(LOCAL.replace("author -> users, cascade", written))
     [found] = loaded.diagnostics
     assert (found.code, found.span.line) == ("E117", 7)
     assert said in found.message + found.fix
@@ -198,7 +193,7 @@ cell Shop {
 )
 def test_the_prover_knows_what_a_cascade_deletes(parent, deletion, proved):
     text = TREE.replace("PARENT", parent).replace("DELETION", deletion)
-    proofs = prove(load_text(text, edition="2027").program, Manifest())
+    proofs = prove(load_text(text).program, Manifest())
     found = {name for name, proof in proofs.items() if proof.proved and "->" not in name}
     assert proved <= found <= proved | {"c has b"}
 
@@ -213,6 +208,6 @@ def test_the_formulas_of_a_cascade_admit_what_the_runtime_does(parent, seeds):
         "DELETION }": "a.delete(id) } on move(id: String, other: String) { "
         "b.set(id, { up: other }) }",
     }
-    model = ProgramModel(load_text(changed(TREE, changes), edition="2027").program, Manifest())
+    model = ProgramModel(load_text(changed(TREE, changes)).program, Manifest())
     solver = Solver()
     assert not [error for seed in range(seeds) for error in RandomRun(model, solver, seed).errors()]

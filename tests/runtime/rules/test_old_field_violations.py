@@ -175,7 +175,7 @@ cell Shop {
 
 @pytest.mark.slow
 def test_a_proof_does_not_apply_while_a_row_or_a_job_has_an_old_violation(backend):
-    proof = prove(load_text(tight(PROVED), edition="2028").program, Manifest())["positive"]
+    proof = prove(load_text(tight(PROVED)).program, Manifest())["positive"]
 
     async def state(shop):
         for _ in range(3):
@@ -279,7 +279,7 @@ def test_the_old_form_keeps_an_old_violation_but_takes_no_new_one(tmp_path, reve
 @pytest.mark.slow
 def test_a_dry_run_warns_of_rows_that_a_version_has_tolerated(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    Path("soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    Path("soma.toml").write_text('[package]\nname = "shop"\n')
 
     def dry_run(source):
         Path("app.cell").write_text(source)

@@ -203,8 +203,8 @@ rules = { light = "(weights[_id] ?? 0) < 10" }
 
 @pytest.fixture
 def with_manifest(monkeypatch):
-    def compiled(source, edition):
-        program = load_text(source, edition=edition).program
+    def compiled(source):
+        program = load_text(source).program
         manifest = Manifest(verify=tomllib.loads(PROPERTIES))
         return compile_program(program, manifest)
 

@@ -37,7 +37,7 @@ def local(section=""):
 @pytest.mark.parametrize("backend", ["node", "postgres", "shards"], indirect=True)
 def test_deletions_clear_and_cascade(backend):
     async def test():
-        async with backend.deploy(PRESS, "2028") as shop:
+        async with backend.deploy(PRESS) as shop:
             for user in ((1, "ann"), (2, "bob"), (3, None)):
                 await shop("enrol", *user)
             for post in ((1, "ann", 1, "bob"), (2, "bob", 1, "ann"), (3, "bob", 3, "bob")):
@@ -53,7 +53,7 @@ def test_deletions_clear_and_cascade(backend):
 
 @pytest.mark.parametrize("kind", ["String", "UUID"])
 def test_a_reference_to_a_field_reads_few_rows(kind):
-    app = App(compiled(local().replace("String", kind), edition="2028"))
+    app = App(compiled(local().replace("String", kind)))
     names = [f"00000000-0000-4000-8000-{n:012}" for n in range(60)]
     for n, name in enumerate(names):
         app.call("Shop", "enrol", [n, name])
@@ -72,7 +72,7 @@ def test_a_reference_to_a_field_reads_few_rows(kind):
 def test_a_hidden_row_is_no_target_but_loses_its_reference():
     policies = """policy "self" for u in users { u.email == caller.user }
     policy "own" [except_cascade] for p in posts { p.author == caller.user }"""
-    app = App(compiled(local(policies), edition="2028"))
+    app = App(compiled(local(policies)))
     ann, bob = Identity.of({"user": "ann"}), Identity.of({"user": "bob"})
     app.call("Shop", "enrol", [1, "ann"], ann)
     app.call("Shop", "enrol", [2, "bob"], bob)
@@ -94,7 +94,7 @@ def test_a_hidden_row_is_no_target_but_loses_its_reference():
     ],
 )
 def test_an_invalid_declaration(old, new, said):
-    [error] = load_text(local().replace(old, new), edition="2028").diagnostics
+    [error] = load_text(local().replace(old, new)).diagnostics
     assert said in error.message + error.fix
 
 
@@ -116,6 +116,6 @@ def test_proofs_know_what_set_null_changes(target):
         }
         on leave(id: Int) [POST "/b"] { users.delete(id) }
     }"""
-    program = load_text(source.replace("TARGET", target), edition="2028").program
+    program = load_text(source.replace("TARGET", target)).program
     proofs = prove(program, Manifest())
     assert (proofs["edited"].proved, proofs["written"].proved) == (False, True)

@@ -67,7 +67,7 @@ CALLS = [
 @pytest.mark.slow
 def test_rows_pairs_and_changes_are_enforced(backend):
     async def test():
-        async with backend.deploy(SHOP, "2027" if backend.name == "node" else "2028") as shop:
+        async with backend.deploy(SHOP) as shop:
             assert [(await shop.accepts(*call), *call) for _, *call in CALLS] == CALLS
             assert set((await shop.validate()).values()) == {"holds"}
 
@@ -92,14 +92,14 @@ def test_only_one_of_concurrent_blind_writes_settles_a_row(backend):
     assert sorted(accepted) == [False] * 4 + [True]
 
 
-def problems(source, edition="2028"):
-    loaded = load_text(source, edition=edition)
+def problems(source):
+    loaded = load_text(source)
     return loaded.diagnostics or check(loaded.program, Manifest())
 
 
 def test_the_rules_are_formatted_and_check_without_warnings():
     assert format_text(LOCAL.replace(" -> ", "->").replace("(id, bill)", "(id,bill)")).text == LOCAL
-    assert [one.message for one in (*problems(LOCAL), *problems(LOCAL, "2027"))] == []
+    assert [one.message for one in problems(LOCAL)] == []
 
 
 @pytest.mark.parametrize(

@@ -95,7 +95,6 @@ def test_validation_resumes_lists_keys_and_runs_once(backend):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [pytest.param(None, marks=pytest.mark.soak), "2027"])
 @pytest.mark.parametrize(
     "changes",
     [
@@ -109,10 +108,10 @@ def test_validation_resumes_lists_keys_and_runs_once(backend):
     ],
     ids=lambda changes: next(iter(changes.values()))[:60],
 )
-def test_a_violation_blocks_only_writes_that_add_to_it(tmp_path, changes, edition):
-    with started(tmp_path, LOCAL, edition) as app:
+def test_a_violation_blocks_only_writes_that_add_to_it(tmp_path, changes):
+    with started(tmp_path, LOCAL) as app:
         app.call("Shop", "fill")
-    with started(tmp_path, changed(LOCAL, changes), edition) as app:
+    with started(tmp_path, changed(LOCAL, changes)) as app:
         assert "does not hold for" in app.warnings[0]
         with pytest.raises(SomaError, match="violated"):
             app.call("Shop", "put", ["new", "gone", "same", -1])
@@ -122,7 +121,7 @@ def test_a_violation_blocks_only_writes_that_add_to_it(tmp_path, changes, editio
         app.call("Shop", "drop", ["x"])
         app.call("Shop", "put", ["y", "ann", "y", 0])
         app.call("Shop", "drop", ["z"])
-    with started(tmp_path, changed(LOCAL, changes), edition) as app:
+    with started(tmp_path, changed(LOCAL, changes)) as app:
         assert not app.warnings
 
 
@@ -156,10 +155,10 @@ BANK = """cell Shop {
 @pytest.mark.parametrize("amount", [-50, "many"])
 @pytest.mark.parametrize("name", ["no overdraft", "Shop: no overdraft"])
 def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount, name):
-    proof = prove(load_text(BANK, edition="2027").program, Manifest())["no overdraft"]
+    proof = prove(load_text(BANK).program, Manifest())["no overdraft"]
 
     async def test():
-        async with backend.deploy(BANK, edition="2027") as shop:
+        async with backend.deploy(BANK) as shop:
 
             def bypass():
                 shop.app.Shop.deposits.set("a", amount)
@@ -217,7 +216,7 @@ def test_each_kind_of_lemma_is_evaluated(tmp_path, kind):
         {LEMMAS[kind]}
     }}"""
     good, bad = (re.sub(r"(?<!\?)\?(?!\?)", value, text) for value in ("1", "-1"))
-    proof = prove(load_text(good, edition="2027").program, Manifest())["r"]
+    proof = prove(load_text(good).program, Manifest())["r"]
     for source in (good, bad):
         with started(tmp_path / str(source == good), source) as app:
             app.call("A", "f")

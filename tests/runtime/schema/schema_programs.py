@@ -1,30 +1,28 @@
 """Opens versions of a program on one data directory, as a start does."""
 
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import cache
 
 from somac.check.storage.former_names import former_name_errors
 from somac.load import load_text
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.schema.start import check_schema_blocking
 from tests.support.programs import compile_program
 
 
 @cache
-def compiled(text, edition=LATEST):
-    loaded = load_text(text, edition=edition if edition == "2028" else None)
+def compiled(text):
+    loaded = load_text(text)
     assert not loaded.diagnostics, loaded.diagnostics
-    program = replace(loaded.program, edition=edition, analyses={})
+    program = loaded.program
     assert not list(former_name_errors(program))
     return compile_program(program)
 
 
 @contextmanager
-def started(folder, text, edition=LATEST):
+def started(folder, text):
     """Yield the app. `app.warnings` has the lines that its start has logged."""
-    spec = compiled(text, edition)
+    spec = compiled(text)
     with spec.app_class(spec, StandaloneEngine(folder)) as app:
         app.warnings = []
         check_schema_blocking(app, app.warnings.append)

@@ -1,4 +1,4 @@
-"""Stored rows under enums, formats, constraints and edition 2028."""
+"""Stored rows under enums, formats and constraints."""
 
 import tarfile
 from contextlib import nullcontext
@@ -36,14 +36,13 @@ def released(tmp_path):
     return tmp_path / "data", (tmp_path / "app.cell").read_text()
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_strings_and_ints_of_0_2_0_have_their_declared_types(released, edition):
-    with started(*released, edition) as app:
+def test_strings_and_ints_of_0_2_0_have_their_declared_types(released):
+    with started(*released) as app:
         paid, amount = app.codecs.of("Plan").read("Paid"), app.codecs.of("Decimal").read("3")
         assert app.call("A", "paying") == 200
         (row,) = app.call("A", "owing", [amount])
         assert (row["plan"], debug(row["owed"])) == (paid, "Decimal(3)")
-        assert ("_type" in row) == (edition == "2027")
+        assert "_type" not in row
         with pytest.raises(SomaError, match="unique"):
             app.call("A", "add", [3, paid])
         app.call("A", "add", [4, paid])
@@ -51,7 +50,7 @@ def test_strings_and_ints_of_0_2_0_have_their_declared_types(released, edition):
 
 
 def test_a_schema_of_0_2_0_keeps_its_digest(released):
-    spec = compiled(released[1], edition="2027")
+    spec = compiled(released[1])
     with spec.app_class(spec, StandaloneEngine(released[0])) as app:
         record = decode_record(app.hints().get(app.schema_tables[0], KEY).value)
     assert record.recognizing(schema_of(spec)).accepted[-1] == digest_of(schema_of(spec))
@@ -77,14 +76,14 @@ def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
 )
 def test_a_narrower_type_starts_only_if_all_rows_fit(tmp_path, old, new, good, bad, seen):
     for name, last in (("good", good), ("bad", bad)):
-        with started(tmp_path / name, program(old), edition="2027") as app:
+        with started(tmp_path / name, program(old)) as app:
             app.call("A", "put", ["a", good])
             app.call("A", "put", ["b", last])
-    with started(tmp_path / "good", program(new), "2028") as app:
+    with started(tmp_path / "good", program(new)) as app:
         assert app.call("A", "seen") == [seen, seen]
     with (
         pytest.raises(SchemaMismatch, match=r"\(1 row\)"),
-        started(tmp_path / "bad", program(new), "2028"),
+        started(tmp_path / "bad", program(new)),
     ):
         pass
 
@@ -101,13 +100,13 @@ def test_a_tighter_constraint_lists_the_rows_to_repair(tmp_path, old, new, good,
     with started(tmp_path, program(old)) as app:
         app.call("A", "put", ["a", good])
         app.call("A", "put", ["b", bad])
-    with started(tmp_path, program(new), "2028") as app:
+    with started(tmp_path, program(new)) as app:
         assert app.warnings == [
             "warning: type Row of 'rows' does not hold for 1 stored row: rows 'b'"
         ]
         assert app.call("A", "seen") == [seen, seen]
         app.call("A", "put", ["b", good])
-    with started(tmp_path, program(new), "2028") as app:
+    with started(tmp_path, program(new)) as app:
         assert not app.warnings
 
 
@@ -117,9 +116,9 @@ def test_a_tighter_constraint_lists_the_rows_to_repair(tmp_path, old, new, good,
 )
 def test_stored_keys_must_have_their_type_in_2028(tmp_path, old, new, good, bad):
     for key, outcome in ((good, nullcontext()), (bad, pytest.raises(SchemaMismatch))):
-        with started(tmp_path / str(key == good), program(key=old), edition="2027") as app:
+        with started(tmp_path / str(key == good), program(key=old)) as app:
             app.call("A", "put", [key, 1])
-        with outcome, started(tmp_path / str(key == good), program(key=new), "2028"):
+        with outcome, started(tmp_path / str(key == good), program(key=new)):
             pass
 
 
@@ -144,7 +143,7 @@ def test_rows_that_were_never_checked_are_examined_for_2028(tmp_path):
         app.call("A", "put", ["b", "one"])
     with (
         pytest.raises(SchemaMismatch, match=r"not Row .* \(1 row\)"),
-        started(tmp_path, program(), "2028"),
+        started(tmp_path, program()),
     ):
         pass
 

@@ -9,7 +9,6 @@ from somac.frontend.source import Source
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.bus.program_fingerprint import digests_of
 from somart.core.errors import SomaError
 from somart.core.executor.job_binding import arguments_for, find_handler
@@ -72,10 +71,10 @@ MANY = 300  # enough for the indexes to be used
 
 
 def test_renamed_declarations_read_and_write_the_rows_of_the_old_version(tmp_path):
-    with started(tmp_path, OLD, edition="2027") as app:
+    with started(tmp_path, OLD) as app:
         app.call("People", "fill", [MANY])
         app.call("People", "flag", ["m7"])
-    with started(tmp_path, NEW, edition="2027") as app:
+    with started(tmp_path, NEW) as app:
         person = app.call("Folk", "one", ["k1"])
         assert (person["_type"], person["about"], person["role"].name) == ("Person", "bk1", "Owner")
         assert person["links"] == [{"_type": "Link", "href": "k1"}]
@@ -89,7 +88,7 @@ def test_renamed_declarations_read_and_write_the_rows_of_the_old_version(tmp_pat
         assert app.call("Folk", "ban", ["m7"])["from"] == "reported"
         history = app.Folk.standing.entities.history(app.engine.hints(), "m7")
         assert [step.state for step in history] == ["reported", "banned"]
-    with started(tmp_path, OLD, edition="2027") as app:
+    with started(tmp_path, OLD) as app:
         assert app.warnings == []
         assert app.call("People", "held") == ["bx"]
         assert app.call("People", "one", ["x"])["role"].name == "Admin"
@@ -164,7 +163,7 @@ def test_an_unnamed_literal_may_omit_only_a_field_with_a_default():
         ("keep({ id: 1 })", 0),
         ('keep({ lang: "fr" })', 1),
     ):
-        found = check(load_text(text.replace("CALL", call), edition=LATEST).program, Manifest())
+        found = check(load_text(text.replace("CALL", call)).program, Manifest())
         assert sum("of 'Row' is missing" in one.message for one in found) == count
 
 

@@ -113,7 +113,7 @@ def test_the_draft_for_a_changed_variant_converts_its_rows(tmp_path, migrate, ca
     [("old.age + 10", 0, "migration 1"), ("old.age", 1, "adult"), ("99 % old.age", 1, "zero")],
 )
 def test_a_dry_run_converts_a_copy_and_then_checks_it(data, migrate, tmp_path, age, code, said):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     migration = f"""
     migrate 1 {{ convert users(old: User) {{ {{ ...old, age: {age} }} }} }}
     rule "adult" users.get(_id).age >= 10
@@ -152,10 +152,10 @@ def test_removing_all_persistent_slots_is_detected(data, migrate):
     assert migrate(data, {" [persistent]": ""})[0] == 1
     with (
         pytest.raises(SchemaMismatch, match=r"no longer be stored \(5 rows"),
-        started(data, volatile, edition="2027"),
+        started(data, volatile),
     ):
         pass
-    with started(data, "cell Other { on run() { 1 } }", edition="2027") as app:
+    with started(data, "cell Other { on run() { 1 } }") as app:
         assert app.warnings == []
 
 
@@ -186,19 +186,6 @@ def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
     code, said = migrate(tmp_path / "data", encrypted, "--key-file", str(key))
     assert (code, f"'{key}'" in said) == (1, True)
     assert (key.read_bytes() if key.exists() else None) == content
-
-
-@pytest.mark.slow
-def test_an_edition_finds_the_rows_that_were_stored_without_a_type_check(data, migrate, tmp_path):
-    untyped = {"age: n,": "age: from_json(to_json([n])),", 'transition("1"': 'transition("2"'}
-    with started(data, changed(OLD, untyped), None) as app:
-        app.call("People", "fill")
-    assert migrate(data, {})[0] == 0
-    (tmp_path / "soma.toml").write_text('[package]\nname = "people"\nedition = "2027"\n')
-    code, said = migrate(data, {})
-    assert code == 1
-    assert "type User of 'users' does not hold" in said
-    assert "age: expected Int, got [0]" in said
 
 
 @pytest.mark.slow

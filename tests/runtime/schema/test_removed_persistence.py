@@ -14,7 +14,7 @@ def test_stored_rows_prevent_the_start(tmp_path, monkeypatch, capsys, other):
         return run_command(list(command)), "".join(capsys.readouterr())
 
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     assert run("[persistent]", "run", "a.cell", "f")[0] == 0
     for command in (("run", "a.cell", "f"), ("migrate", ".soma_data", "a.cell")):
         code, output = run("", *command)

@@ -3,7 +3,6 @@
 import pytest
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.schema import survey
 from somart.core.schema.check import SchemaMismatch
 from tests.runtime.schema.schema_programs import changed, compiled, started
@@ -32,8 +31,8 @@ ADD = SHOP[SHOP.index("    on add") : SHOP.index("    on flag")]
 MOVED = {ADD: "", "on ping() { 1 }": ADD}
 
 
-def fill(folder, text=SHOP, edition=LATEST):
-    with started(folder, text, edition) as app:
+def fill(folder, text=SHOP):
+    with started(folder, text) as app:
         ids = [app.call("Shop", "add", [title]) for title in "abc"]
         app.call("Shop", "flag", [ids[1]])
         app.call("Shop", "plan", [1])
@@ -65,15 +64,15 @@ BREAKING = [
 
 @pytest.mark.parametrize(("changes", "said", "remedy"), BREAKING)
 def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, changes, said, remedy):
-    fill(tmp_path, edition="2027")
+    fill(tmp_path)
     with (
         pytest.raises(SchemaMismatch) as refused,
-        started(tmp_path, changed(SHOP, changes), edition="2027"),
+        started(tmp_path, changed(SHOP, changes)),
     ):
         pass
     (line,) = [line for line in str(refused.value).splitlines() if said in line][:1]
     assert remedy in line
-    with started(tmp_path, SHOP, edition="2027") as app:
+    with started(tmp_path, SHOP) as app:
         assert app.warnings == []
 
 
@@ -130,20 +129,6 @@ def test_the_suggested_lines_move_a_cell_into_an_interior(tmp_path):
         assert app.warnings == []
 
 
-def test_without_an_edition_the_warning_repeats_until_resolved(tmp_path):
-    fill(tmp_path, edition=None)
-    renamed = changed(SHOP, {"items": "goods"})
-    for text in (renamed, renamed, renamed.replace("spare", "extra")):
-        with started(tmp_path, text, None) as app:
-            (warning,) = app.warnings
-            assert warning.startswith("warning: ")
-            assert "'items' of 'Shop' was removed (3 rows)" in warning
-    with pytest.raises(SchemaMismatch), started(tmp_path, renamed, edition="2027"):
-        pass
-    with started(tmp_path, renamed.replace("Item> [", "Item> [was items, "), None) as app:
-        assert app.warnings == []
-
-
 def test_an_unchanged_program_reads_no_rows(tmp_path, monkeypatch):
     fill(tmp_path)
     widened = changed(SHOP, {"note: String?": "note: Int?"})
@@ -182,10 +167,9 @@ def test_a_rollback_that_would_misread_rows_is_rejected(tmp_path):
         pass
 
 
-@pytest.mark.parametrize("edition", ["2027", None])
-def test_a_moved_handler_continues_its_ids(tmp_path, edition):
-    fill(tmp_path, edition=edition)
-    with started(tmp_path, changed(SHOP, MOVED), edition) as app:
+def test_a_moved_handler_continues_its_ids(tmp_path):
+    fill(tmp_path)
+    with started(tmp_path, changed(SHOP, MOVED)) as app:
         assert app.call("Desk", "add", ["d"]) == 4
 
 

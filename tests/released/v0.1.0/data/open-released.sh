@@ -1,24 +1,23 @@
 #!/usr/bin/env bash
-# Opens the data and packages of version 0.1.0 with another version of Soma, and compares
+# Opens the data of version 0.1.0 with another version of Soma, and compares
 # every answer with what the released version gave.
 #
 #     SOMA=/path/to/soma ./open-released.sh [STAGE…]      stages: see STAGES below; without any, all
 #
 # Exits with 0 only when everything is there. Works on a copy; at most LIMIT seconds (default 300).
-# DATA names a folder with released.tar.xz unpacked, to be used instead; PYTHON the interpreter for the
-# released packages (default: that of SOMA); PATIENCE the seconds for what
+# DATA names a folder with released.tar.xz unpacked, to be used instead;
+# PATIENCE the seconds for what
 # has to happen by itself (40); RECORD=1 writes what expected/ lacks (with the released version only).
 set -u
-STAGES=(rebuild one-stopped one-killed one-backup one-package one-shared three-stopped three-killed three-backup three-mixed)
+STAGES=(rebuild one-stopped one-killed one-backup three-stopped three-killed three-backup)
 here=$(cd "$(dirname "$0")" && pwd)
 : "${SOMA:?the soma to try, as SOMA=/path/to/soma}"
-PYTHON=${PYTHON:-$(dirname "$SOMA")/python}
 LIMIT=${LIMIT:-300}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/released.XXXXXX")
 started=()
 failed=0
 . "$here/lib.sh"
-export RELEASED_PHASE=open SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache}
+export RELEASED_PHASE=open SOMA_DASHBOARD_TOKEN=only-for-this-test SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache}
 trap 'end_all; rm -rf "$WORK"' EXIT
 trap 'exit 130' INT TERM
 
@@ -26,6 +25,7 @@ if [ -n "${DATA:-}" ]; then cp -r "$DATA/." "$WORK"; else tar -xJf "$here/releas
 cp -r "$here/programs" "$WORK" || exit 2
 
 fail() { echo "FAIL $*"; failed=1; }
+history() { ask "$1" "/__soma/entity/$2" -H "Soma-Dashboard-Token: $SOMA_DASHBOARD_TOKEN"; }
 calls() { "$SOMA" calls list "127.0.0.1:$1" --json 2>&1; }
 
 # name, file of expected/, view (see view.py), then a command that prints the answer. `soon` asks until it fits.
@@ -57,14 +57,10 @@ kept() { # the same, of a request that was answered long ago
     grep -qi '^idempotent-replayed: true' "$WORK/head" || fail "$1: ran again, or was refused"
 }
 
-start() { # log, program or package, arguments of serve
-    local log=$WORK/$1.log what=$2
+start() { # log, program, arguments of serve
+    local log=$WORK/$1.log program=$2
     shift 2
-    if [ -f "$what" ]; then
-        "$SOMA" serve "$what" "$@" --quiet 2>"$log" &
-    else
-        (cd "$(dirname "$what")" && exec "$PYTHON" -m "$(basename "$what")" "$@" --quiet) 2>"$log" &
-    fi
+    "$SOMA" serve "$program" "$@" --quiet 2>"$log" &
     started+=($!)
 }
 
@@ -75,14 +71,14 @@ ready() { # port, log
     return 1
 }
 
-one() { # name, data, program or package
+one() { # name, data, program
     local name=$1 port id mark
     port=$(free_port)
     start "$name" "$3" -p "$port" --data "$2"
     ready "$port" "$name" || { end_all; return; }
     compare "$name: tables on disk, questions, ttl" one-tables all ask "$port" /tables
     compare "$name: Bytes" one-kinds all ask "$port" /kinds
-    for id in h1 h2; do compare "$name: history of $id" "one-$id" history ask "$port" "/__soma/entity/$id"; done
+    for id in h1 h2; do compare "$name: history of $id" "one-$id" history history "$port" "$id"; done
     gives "$name: session" '200 ["ann",["clerk","operator"]]' "$port" /who -H "Cookie: $(cat "$WORK/said/one.cookie")"
     gives "$name: API key" '200 ["till",["clerk"]]' "$port" /who -H "X-API-Key: $API_KEY"
     gives "$name: nobody" 401 "$port" /who
@@ -119,26 +115,25 @@ for ids in zip(*map(json.loads, sys.stdin)):
     fail "$name: six new ids, got $(tail -n 1 "$WORK/ids")"
 }
 
-three() { # name, folder with n1 n2 n3, then a program or package for each
-    local name=$1 folder=$2 ports=() i id port join=() runs=all
+three() { # name, folder with n1 n2 n3, program
+    local name=$1 folder=$2 program=$3 ports=() i id port join=() runs=all
     [ "$name" != three-backup ] || runs=restored
-    shift 2
     for i in 1 2 3; do
         ports+=("$(free_port)")
-        start "$name-$i" "${!i}" -p "${ports[-1]}" --data "$folder/n$i" ${join[@]+"${join[@]}"}
+        start "$name-$i" "$program" -p "${ports[-1]}" --data "$folder/n$i" ${join[@]+"${join[@]}"}
         join=(--join "127.0.0.1:${ports[0]}")
     done
     for i in 1 2 3; do ready "${ports[$((i - 1))]}" "$name-$i" || { end_all; return; }; done
     for i in 1 2 3; do
         port=${ports[$((i - 1))]}
         soon "$name: tables at node $i" three-tables all ask "$port" /tables
-        for id in pay1 box1; do soon "$name: history of $id at node $i" "three-$id" history ask "$port" "/__soma/entity/$id"; done
+        for id in pay1 box1; do soon "$name: history of $id at node $i" "three-$id" history history "$port" "$id"; done
         gives "$name: session at node $i" '200 ["ann",["clerk"]]' "$port" /who -H "Cookie: $(cat "$WORK/said/three.cookie")"
         kept "$name: kept answer at node $i" '201 {"id":"a1","balance":5}' "$port" /pay -H 'Idempotency-Key: first' -d '{"id": "a1", "amount": 5}'
         soon "$name: what was overdue has run, at node $i" three-overdue "$runs" ask "$port" /happened
         gives "$name: node $i takes writes" 200 "$port" "/write/w$i" -X POST
     done
-    for i in 2 1 3; do # in a mixed cluster, the new version runs it and the old one replays it
+    for i in 2 1 3; do
         gives "$name: a retry at node $i runs once" '201 {"id":"retried","balance":7}' "${ports[$((i - 1))]}" /pay -H 'Idempotency-Key: new' -d '{"id": "retried", "amount": 7}'
     done
     gives "$name: password" 200 "${ports[2]}" /login -d '{"name": "ann", "password": "tea with milk"}'
@@ -154,7 +149,7 @@ three() { # name, folder with n1 n2 n3, then a program or package for each
 }
 
 run_stage() {
-    local one=$WORK/programs/one/app.cell three=$WORK/programs/three/app.cell old=$WORK/dist-three/released_group
+    local one=$WORK/programs/one/app.cell three=$WORK/programs/three/app.cell
     case $1 in
         rebuild) # `soma build` into a folder that the released version has written
             cp -r "$WORK/dist-one" "$WORK/rebuilt"
@@ -170,20 +165,11 @@ run_stage() {
             cp "$WORK/one-stopped/"{soma,session}.key "$WORK/restored-one/"
             one "$1" "$WORK/restored-one" "$one"
             ;;
-        one-package) # with the runtime of 0.1.0 inside; `soma calls` of this version talks to it
-            cp -r "$WORK/one-stopped" "$WORK/packaged" && one "$1" "$WORK/packaged" "$WORK/dist-one/released_desk"
-            ;;
-        one-shared) # generated with `build --runtime shared`: it runs on the somart that PYTHON has
-            cp -r "$WORK/one-killed" "$WORK/shared" && one "$1" "$WORK/shared" "$WORK/dist-shared/released_shared"
-            ;;
-        three-stopped | three-killed) cp -r "$WORK/$1" "$WORK/copy-$1" && three "$1" "$WORK/copy-$1" "$three" "$three" "$three" ;;
+        three-stopped | three-killed) cp -r "$WORK/$1" "$WORK/copy-$1" && three "$1" "$WORK/copy-$1" "$three" ;;
         three-backup)
             "$SOMA" restore "$WORK/three.backup" --data "$WORK/restored-three/n1" >/dev/null || { fail "$1: restore"; return; }
             cp "$WORK/three-stopped/n1/soma.key" "$WORK/restored-three/n1/"
-            three "$1" "$WORK/restored-three" "$three" "$three" "$three"
-            ;;
-        three-mixed) # an upgrade node by node: two of the released version, one of this
-            cp -r "$WORK/three-stopped" "$WORK/mixed" && three "$1" "$WORK/mixed" "$old" "$three" "$old"
+            three "$1" "$WORK/restored-three" "$three"
             ;;
         *) fail "no such stage: $1 (there are ${STAGES[*]})" ;;
     esac

@@ -1,6 +1,5 @@
 """Opens one stage of the data of 0.2.0. With that version, `make` records the data again."""
 
-import glob
 import json
 import os
 import re
@@ -9,16 +8,23 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness import (
+from tests.released.harness import (
+    DASHBOARD,
+    FENCED,
+    INCOMPATIBLE,
     SOMA,
     TMP,
     Unable,
+    Wrong,
     call,
+    expect,
     free_port,
     main,
+    pg_tool,
     postgres,
+    rejected,
+    run,
     serve,
-    soma,
     spawn,
     stop,
     until,
@@ -29,25 +35,6 @@ HERE, WORK = Path(__file__).resolve().parent, Path(TMP)
 KEY = ["--key-file", "data/one/soma.key"]
 VIEW = 'select key, email, about from soma_views.shop_users order by key collate "C"'
 PATIENCE = float(os.environ.get("PATIENCE", 60))
-
-
-class Wrong(Exception):
-    pass
-
-
-def expect(what, seen, wanted):
-    if json.dumps(seen, sort_keys=True) != json.dumps(wanted, sort_keys=True):
-        if isinstance(seen, list) and isinstance(wanted, list) and len(seen) == len(wanted):
-            for one, other in zip(seen, wanted):
-                expect(what, one, other)
-        raise Wrong(f"{what}: expected {wanted!r:.300}, got {seen!r:.300}")
-
-
-def run(*words):
-    code, text = soma(*words, timeout=300)
-    if code:
-        raise Wrong(f"soma {words[0]}: {text[-300:]}")
-    return text
 
 
 def programs():
@@ -97,16 +84,11 @@ def databases(server, *names):
     return [word for name in names for word in ("--database", server.database(name))] + KEY
 
 
-def pg_tool(server, tool, name, *words):
-    tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
-    url = f"postgresql://postgres@127.0.0.1:{server.port}/{name}"
-    return subprocess.run(
-        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
-    ).stdout
-
-
 def history(node):
-    return re.findall(r'"(?:state|to)": "(\w+)"', json.dumps(call(node, "/__soma/entity/o2")[1]))
+    return re.findall(
+        r'"(?:state|to)": "(\w+)"',
+        json.dumps(call(node, "/__soma/entity/o2", headers=DASHBOARD)[1]),
+    )
 
 
 def make():
@@ -146,7 +128,9 @@ def make():
             write(
                 f"data/{name}.sql",
                 re.sub(
-                    r"(?m)^\\(un)?restrict .*\n", "", pg_tool(server, "pg_dump", name, "--no-owner")
+                    r"(?m)^\\(un)?restrict .*\n",
+                    "",
+                    pg_tool(server, "pg_dump", "--no-owner", database=name),
                 ),
             )
     run("backup", *options, "-o", "data/shards.backup")
@@ -187,14 +171,10 @@ def compare(*nodes):
         stop(node)
 
 
-def rejected(program, *options):
-    expect(f"{program} starts", bool(serve(program, *options, must=False).ready), False)
-
-
 def stage(name):
     if name == "one":
-        rejected("alone-unfit.cell", "--data", "data/one")  # the stored schema is understood
-        rejected("alone-v1.cell", "--data", "data/one")  # and so is the fence
+        rejected(INCOMPATIBLE, "alone-unfit.cell", "--data", "data/one")
+        rejected(FENCED, "alone-v1.cell", "--data", "data/one")
         for _ in range(2):  # again after this version has written
             compare(serve("alone-v2.cell", "--data", "data/one"))
     elif name == "three":
@@ -203,8 +183,10 @@ def stage(name):
         server, names = postgres(), ["database"] if name == "database" else ["shard1", "shard2"]
         options = databases(server, *names)
         for one in names:
-            pg_tool(server, "psql", one, "-X", "-v", "ON_ERROR_STOP=1", "-f", f"data/{one}.sql")
-        rejected("unfit.cell", *options)
+            pg_tool(
+                server, "psql", "-X", "-v", "ON_ERROR_STOP=1", "-f", f"data/{one}.sql", database=one
+            )
+        rejected(INCOMPATIBLE, "unfit.cell", *options)
         compare(serve("v2.cell", *options))
         expect("SQL view", server.sql(VIEW, names[0]).splitlines(), EXPECTED["view"])
     elif name == "backup-to-directory":

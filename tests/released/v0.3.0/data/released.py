@@ -1,6 +1,5 @@
 """Opens one stage of the data of 0.3.0. With that version, `make` records the data again."""
 
-import glob
 import json
 import os
 import re
@@ -9,17 +8,24 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness import (
+from tests.released.harness import (
+    EDITED,
     ENV,
+    FENCED,
+    INCOMPATIBLE,
     SOMA,
     TMP,
     Unable,
+    Wrong,
     call,
+    expect,
     free_port,
     main,
+    pg_tool,
     postgres,
+    rejected,
+    run,
     serve,
-    soma,
     spawn,
     stop,
     until,
@@ -31,25 +37,6 @@ KEY = ["--key-file", "data/stopped/soma.key"]
 VIEW = 'select email, org from soma_views.desk_users order by email collate "C"'
 PATIENCE = float(os.environ.get("PATIENCE", 60))
 ENV["RELEASED_TOKENS"] = "this protects nothing but the test"
-
-
-class Wrong(Exception):
-    pass
-
-
-def expect(what, seen, wanted):
-    if json.dumps(seen, sort_keys=True) != json.dumps(wanted, sort_keys=True):
-        if isinstance(seen, list) and isinstance(wanted, list) and len(seen) == len(wanted):
-            for one, other in zip(seen, wanted):
-                expect(what, one, other)
-        raise Wrong(f"{what}: expected {wanted!r:.300}, got {seen!r:.300}")
-
-
-def run(*words):
-    code, text = soma(*words, timeout=300)
-    if code:
-        raise Wrong(f"soma {words[0]}: {text[-300:]}")
-    return text
 
 
 def programs():
@@ -99,23 +86,18 @@ def databases(server, *names):
     return [word for name in names for word in ("--database", server.database(name))] + KEY
 
 
-def pg_tool(server, tool, name, *words):
-    tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
-    url = f"postgresql://postgres@127.0.0.1:{server.port}/{name}"
-    return subprocess.run(
-        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
-    ).stdout
-
-
 def bearer(token):
     return {"Authorization": f"Bearer {token}"}
 
 
 def make():
     def fill(start):  # jobs are paused, so that those which are due still wait
-        for version, caller in ("v1.cell", {"name": "ann", "org": 2}), (
-            "v2.cell",
-            {"name": "bob", "org": 10},
+        for version, caller in (
+            ("v1.cell", {"name": "ann", "org": 2}),
+            (
+                "v2.cell",
+                {"name": "bob", "org": 10},
+            ),
         ):
             nodes = start(version)
             if version == "v2.cell" and not until(
@@ -160,7 +142,9 @@ def make():
     write(
         "data/database.sql",
         re.sub(
-            r"(?m)^\\(un)?restrict .*\n", "", pg_tool(server, "pg_dump", "database", "--no-owner")
+            r"(?m)^\\(un)?restrict .*\n",
+            "",
+            pg_tool(server, "pg_dump", "--no-owner", database="database"),
         ),
     )
     run("backup", *options, "-o", "data/database.backup")
@@ -227,18 +211,10 @@ def compare(*nodes, last=True):
         stop(node)
 
 
-def rejected(program, *options):
-    expect(f"{program} starts", bool(serve(program, *options, must=False).ready), False)
-
-
 def stage(name):
     if name == "stopped":
-        for program in (
-            "unfit",
-            "edited",
-            "v1",
-        ):  # the stored schema, the migration's digest and the fence are understood
-            rejected(f"alone-{program}.cell", "--data", "data/stopped")
+        for program, reason in ("unfit", INCOMPATIBLE), ("edited", EDITED), ("v1", FENCED):
+            rejected(reason, f"alone-{program}.cell", "--data", "data/stopped")
         for last in False, True:  # again after this version has written
             compare(serve("alone-v2.cell", "--data", "data/stopped"), last=last)
     elif name == "killed":
@@ -249,9 +225,16 @@ def stage(name):
         server = postgres()
         options = databases(server, "database")
         pg_tool(
-            server, "psql", "database", "-X", "-v", "ON_ERROR_STOP=1", "-f", "data/database.sql"
+            server,
+            "psql",
+            "-X",
+            "-v",
+            "ON_ERROR_STOP=1",
+            "-f",
+            "data/database.sql",
+            database="database",
         )
-        rejected("unfit.cell", *options)
+        rejected(INCOMPATIBLE, "unfit.cell", *options)
         compare(serve("v2.cell", *options))
         expect("SQL view", server.sql(VIEW, "database").splitlines(), EXPECTED["view"])
     elif name == "backup-to-directory":

@@ -1,6 +1,5 @@
 """Opens one stage of the data of 0.4.0. With that version, `make` records the data again."""
 
-import glob
 import json
 import os
 import re
@@ -9,15 +8,18 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness import (
+from tests.released.harness import (
     ENV,
     TMP,
     Unable,
+    Wrong,
     call,
+    expect,
     main,
+    pg_tool,
     postgres,
+    run,
     serve,
-    soma,
     stop,
     until,
     write,
@@ -30,29 +32,6 @@ ENV["RELEASED_TOKENS"] = "this protects nothing but the test"
 PAGES = "/items", "/newest", "/titled?title=item%207", "/by-month"
 RUNS = {"waiting": "waiting", "packing": "packing", "refunding": "refunding", "sleeping": "resting"}
 VIEW = "select full_title, maker, price, added_at at time zone 'UTC' from soma_views.catalog_items order by id"
-
-
-class Wrong(Exception):
-    pass
-
-
-def expect(what, seen, wanted):
-    if seen != wanted:
-        raise Wrong(f"{what}: expected {wanted!r:.400}, got {seen!r:.400}")
-
-
-def run(*words):
-    code, text = soma(*words, timeout=300)
-    if code:
-        raise Wrong(f"soma {words[0]}: {text[-300:]}")
-
-
-def pg_tool(server, tool, *words):
-    tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
-    url = f"postgresql://postgres@127.0.0.1:{server.port}/app"
-    return subprocess.run(
-        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
-    ).stdout
 
 
 def bearer(token):

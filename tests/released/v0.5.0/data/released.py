@@ -1,6 +1,5 @@
 """Opens one stage of the data of 0.5.0. With that version, `make` records the data again."""
 
-import glob
 import hashlib
 import json
 import os
@@ -12,7 +11,23 @@ import threading
 import urllib.request
 from pathlib import Path
 
-from harness import SOMA, TMP, Unable, call, main, postgres, serve, soma, spawn, stop, until, write
+from tests.released.harness import (
+    SOMA,
+    TMP,
+    Unable,
+    Wrong,
+    call,
+    expect,
+    main,
+    pg_tool,
+    postgres,
+    run,
+    serve,
+    spawn,
+    stop,
+    until,
+    write,
+)
 
 HERE = Path(__file__).resolve().parent
 
@@ -22,29 +37,6 @@ LONG = "".join(hashlib.sha256(str(n).encode()).hexdigest() for n in range(4200))
 FILES = {"waiting": LONG, "stamping": "a short file", "cancelled": "another one"}
 RUNS = {"waiting": "waiting", "stamping": "stamping", "cancelled": "waiting"}
 PORTS = 23410, 23420, 23430  # the members remember them
-
-
-class Wrong(Exception):
-    pass
-
-
-def expect(what, seen, wanted):
-    if seen != wanted:
-        raise Wrong(f"{what}: expected {wanted!r:.400}, got {seen!r:.400}")
-
-
-def run(*words):
-    code, text = soma(*words, timeout=300)
-    if code:
-        raise Wrong(f"soma {words[0]}: {text[-300:]}")
-
-
-def pg_tool(server, tool, *words):
-    tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
-    url = f"postgresql://postgres@127.0.0.1:{server.port}/app"
-    return subprocess.run(
-        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
-    ).stdout
 
 
 def log_in(node, name):

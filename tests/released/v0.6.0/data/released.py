@@ -14,14 +14,18 @@ import urllib.request
 from pathlib import Path
 from urllib.parse import quote
 
-from harness import (
+from tests.released.harness import (
     ENV,
     SOMA,
     TMP,
     Unable,
+    Wrong,
     call,
+    expect,
     main,
+    pg_tool,
     postgres,
+    run,
     serve,
     soma,
     spawn,
@@ -41,24 +45,9 @@ PORTS = 23510, 23520, 23530  # the members remember them
 ENV["OPERATORS"] = "ann@example.com"
 
 
-class Wrong(Exception):
-    pass
-
-
-def expect(what, seen, wanted):
-    if seen != wanted:
-        raise Wrong(f"{what}: expected {wanted!r:.400}, got {seen!r:.400}")
-
-
 def eventually(what, look, wanted):
     until(lambda: look() == wanted, PATIENCE)
     expect(what, look(), wanted)
-
-
-def run(*words):
-    code, text = soma(*words, timeout=300)
-    if code:
-        raise Wrong(f"soma {words[0]}: {text[-300:]}")
 
 
 def send(node, user, path, body=None, method=None):
@@ -66,14 +55,6 @@ def send(node, user, path, body=None, method=None):
     if not 200 <= status < 300:
         raise Wrong(f"{path}: {status} {response!r:.300}")
     return response
-
-
-def pg_tool(server, tool, *words):
-    tools = sorted(glob.glob("/usr/lib/postgresql/*/bin"))[-1]
-    url = f"postgresql://postgres@127.0.0.1:{server.port}/app"
-    return subprocess.run(
-        [f"{tools}/{tool}", *words, url], cwd=TMP, check=True, capture_output=True, text=True
-    ).stdout
 
 
 def log_in(node, name, path="/api/login", **more):
@@ -141,10 +122,13 @@ def fill(*options, port=None):
     ]
     send(node, bob, f"/api/notes/{notes[0]}", {"body": "paid twice"}, "PATCH")
     send(node, ann, f"/api/notes/{notes[2]}", method="DELETE")
-    for slot, key, fields in ("Notes.notes", notes[0], {"title": "Café invoices"}), (
-        "Orgs.orgs",
-        org,
-        {"name": "Tea Ltd"},
+    for slot, key, fields in (
+        ("Notes.notes", notes[0], {"title": "Café invoices"}),
+        (
+            "Orgs.orgs",
+            org,
+            {"name": "Tea Ltd"},
+        ),
     ):
         support(
             node,

@@ -1,1 +1,0 @@
-../../v0.2.0/data/harness.py
