@@ -23,8 +23,10 @@ TMP = tempfile.mkdtemp(dir="/tmp")  # the user `postgres` cannot enter the folde
 ENV = {"SOMA_CACHE_DIR": TMP + "/cache", **os.environ}
 ENV["SOMA_DASHBOARD_TOKEN"] = "only-for-this-test"
 DASHBOARD = {"Soma-Dashboard-Token": ENV["SOMA_DASHBOARD_TOKEN"]}
-INCOMPATIBLE, FENCED, EDITED = "is incompatible with this program", "XXX", "XXX"
-"""Parts of the messages with which a node refuses to start."""
+# Parts of the messages with which a node refuses to start.
+INCOMPATIBLE = "is incompatible with this program"
+FENCED = "this version of the program is too old"
+EDITED = "differs from the one that has run"
 ENV.pop("PYTHONDONTWRITEBYTECODE", None)
 PROCESSES = []
 _open = urllib.request.build_opener(urllib.request.ProxyHandler({})).open

@@ -18,7 +18,7 @@ PYTHON=${PYTHON:-$(dirname "$SOMA")/python}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/programs.XXXXXX")
 started=()
 . "$released/v0.1.0/data/lib.sh"
-export SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache} NO_COLOR=1
+export SOMA_CACHE_DIR=${SOMA_CACHE_DIR:-$WORK/cache} NO_COLOR=1 SOMA_DASHBOARD_TOKEN=only-for-this-test
 trap 'end_all; rm -rf "$WORK"' EXIT
 trap 'exit 130' INT TERM
 
