@@ -77,6 +77,7 @@ def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interv
         " { for id in todo.keys { todo.delete(id) } } }",
     )
     with machine.process(spec) as app:
+        app.clock.move(minutes=1)  # the first run records that the timer exists
         before = app.portal.value.engine.last_ticket
         app.clock.move(minutes=1)
         written = app.portal.value.engine.last_ticket - before

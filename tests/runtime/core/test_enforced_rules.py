@@ -11,6 +11,7 @@ from somac.load import load_text
 from somac.reports.describe import describe
 from somart import App, SomaError
 from somart.core.executor.operator_actions import manual_transition
+from somart.core.txn.transaction import drive
 from tests.support.programs import compile_program
 
 SHOP = """cell Shop {
@@ -93,9 +94,7 @@ def test_a_violating_call_is_rolled_back(condition, accepted, rejected):
 def test_an_entity_cannot_hide_from_a_rule_that_lists_ids():
     app = app_of(shop('get_status(_id) == "new" || debit.has("a")'))
     app.call("Shop", "book", ["a", 1, 1])
-    with pytest.raises(SomaError, match='rule "r" allows no id that begins with __'):
-        app.call("Shop", "pay", ["__a"])
-    app.call("Shop", "pay", ["_a"])
+    app.call("Shop", "pay", ["__a"])
     assert_rejected(app.call, "Shop", "drop", ["a"])
 
 
@@ -114,7 +113,7 @@ def test_clients_operators_and_python_callers_are_all_checked():
 
     def from_python():
         with app.transaction():
-            app.Shop.pay("b")
+            drive(app.Shop.pay("b"))
 
     assert_rejected(from_python)
 

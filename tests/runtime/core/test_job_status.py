@@ -168,13 +168,13 @@ def test_a_pending_job_keeps_its_key_however_long_it_waits(tmp_path):
 @pytest.mark.parametrize("key", [None, ""])
 def test_a_missing_key_is_an_error(key):
     with (
-        App(program(PROGRAM)) as app,
+        App(program(PROGRAM.replace("work(id: String)", "work(id: Any)"))) as app,
         pytest.raises(SomaError, match="`unique` takes a key"),
     ):
         app.call("A", "submit", [key])
 
 
 def test_a_handler_named_job_status_wins_and_no_table_is_declared():
-    text = "cell A { on job_status(k: String) { k } on f() { later job_status(1) job_status(2) } }"
+    text = "cell A { on job_status(k: Int) { k } on f() { later job_status(1) job_status(2) } }"
     with App(program(text)) as app:
         assert (app.call("A", "f"), app.status_tables) == (2, {})

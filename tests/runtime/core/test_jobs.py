@@ -238,7 +238,7 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
     provider.answers = [
         {"status": 503, **answer},
         {"status": 429, **answer},
-        {"status": 404, **answer},
+        {"status": 200, **answer},
     ]
 
     async def body(shop: Shop) -> None:
@@ -246,7 +246,7 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
         await shop.until(1.5)
         assert shop.waiting()[0]["error"] == "http://pay.example/: status code 503"
         await shop.until(20)
-        assert await shop.call("state_of", "a") == "paid"  # by this program, which looks no further
+        assert await shop.call("state_of", "a") == "paid"
 
     run(body)
     assert len(provider.asked) == 3

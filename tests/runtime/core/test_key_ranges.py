@@ -87,14 +87,14 @@ def test_a_key_of_the_wrong_shape_is_an_error(output_of, key):
 
 def test_invariants_and_batches_see_components(output_of):
     body = """s.set((1, "a", 1), 1)
-        each 1 k in s.keys { s.set(k, s.get(k) - 2) }"""
-    output = output_of(body, more="invariant s.get(_key) >= 0")
+        each 1 k in s.keys { s.set(k, (s.get(k) ?? 0) - 2) }"""
+    output = output_of(body, more="invariant (s.get(_key) ?? 0) >= 0")
     assert "violated on 's' after set([1, \"a\", 1])" in output
 
 
 def test_keys_of_an_earlier_type_are_reported(output_of):
     output_of('s.set("old", 1)', key="String")
-    assert 'holds the key "old"' in output_of("s.keys")
+    assert "is Map<(Int, String, Int), Int> now (1 row)" in output_of("s.keys")
 
 
 PAGES = [

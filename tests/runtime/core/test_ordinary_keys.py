@@ -93,3 +93,10 @@ def test_an_enforced_rule_lists_every_id():
     app.call("A", "pay", ["__a"])
     with pytest.raises(SomaError, match='rule "r" violated'):
         app.call("A", "drop", ["a"])
+
+
+def test_a_stored_key_can_be_written_after_a_rule_has_been_added(tmp_path):
+    for number, rule in enumerate(["", 'rule "r" rows.len <= 1']):
+        with app_of(tmp_path, PROGRAM.replace("on put", f"{rule}\n on put")) as app:
+            app.call("A", "put", ["__a", number])
+            assert app.call("A", "read", ["__a"])[0] == {"k": "__a", "n": number}

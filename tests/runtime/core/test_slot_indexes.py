@@ -45,7 +45,7 @@ def test_every_stored_form_of_a_variant_has_the_same_index_key():
     opened = Variant("Status", "Open")
     rows = [{}, *({"phase": one} for one in (opened, "open", "Open", "done"))]
     with App(SPEC, StandaloneEngine()) as app:
-        tasks = app.cells["Site"].tasks
+        tasks = app.cells["Site"].tasks.local
         index = tasks.declare(parse_index(".status:Variant"))
         with app.transaction() as transaction:
             for number, row in enumerate(rows):

@@ -21,12 +21,8 @@ def test_stored_duplicates_stay_readable_and_writable(soma_on):
     assert soma_on(source, "run", "put", "c", "same").code == 1
 
 
-@pytest.mark.parametrize(
-    "write",
-    ['users.set(i, to_json(map("email", "e")))', 'users.append(map("email", "e"))'],
-)
-def test_json_strings_and_log_records(soma_on, write):
-    source = users("unique(email)", f"on run() {{ for i in [1, 2] {{ {write} }} }}")
+def test_the_records_of_a_log_are_unique(soma_on):
+    source = users("unique(email)", 'on run() { for i in [1, 2] { users.append({ email: "e" }) } }')
     assert "unique(email) of slot 'users' violated" in soma_on(source, "run").output
 
 

@@ -1,6 +1,6 @@
 """A service in the test's process, with `soma import` and `soma export` on it."""
 
-from functools import partial
+from functools import cache, partial
 
 import trio
 
@@ -13,7 +13,9 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.schema.start import check_schema_once
 from somart.data_commands.row_import import import_rows
 from somart.standalone.backup import standalone_backup
-from tests.backends.postgres.sharded_nodes import compiled
+from tests.support.programs import compile_text
+
+compiled = cache(compile_text)
 
 
 class Service:

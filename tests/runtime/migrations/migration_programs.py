@@ -19,7 +19,7 @@ HANDLERS = """
     on remove(id: String) { users.delete(id) }
     on everyone() { users.values }
     on named(name: String) { users.values |> filter(u => u.name == name) }
-    on guarded(id: String) { try { users.get(id) }.value ?? "none" }
+    on guarded(id: String) { try { users.get(id) }.value ?? from_json("\\"none\\"") }
 """
 STRONG = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 

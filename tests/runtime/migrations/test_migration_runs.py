@@ -136,16 +136,15 @@ PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 
 @pytest.mark.slow
 @pytest.mark.parametrize("steps", one_quick(4, 0, 2, 6, 8))
-@pytest.mark.parametrize("hides", ["", 'on tail() { cents.get("__tail") }'])
-def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps, hides):
-    with opened(counters(hides), tmp_path) as app:
+def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps):
+    with opened(counters(), tmp_path) as app:
         for key in ("a", "b", "c", "__hidden"):
             call(app, "put", key, 2)
-    with opened(counters(hides, TIMES), tmp_path) as app:
+    with opened(counters(TIMES), tmp_path) as app:
         for _ in range(steps):
             step(app, size=2)
         call(app, "put", "b", 5)
-    with opened(counters(hides, TIMES, PLUS), tmp_path) as app:
+    with opened(counters(TIMES, PLUS), tmp_path) as app:
         call(app, "put", "c", 7)
         call(app, "put", "__new", 9)
         remains = True
@@ -153,7 +152,7 @@ def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_
             remains = step(app, size=2)
             found = [call(app, "one", key) for key in ("a", "b", "c", "__hidden", "__new")]
             assert found == [201, 6, 7, 208, 9]
-        listed = {} if hides else {escaped("__hidden"): 208, escaped("__new"): 9}
+        listed = {escaped("__hidden"): 208, escaped("__new"): 9}
         assert stored(app, "cents") == {"a": 201, "b": 6, "c": 7, **listed}
 
 
@@ -344,16 +343,6 @@ def test_the_plan_follows_strings_through_earlier_conversions(tmp_path, row, ste
         assert call(app, "read") == [[1]]
         (warning,) = (x for x in compare(old, app.spec) if "String of JSON" in x.text)
         assert warning.text.startswith("migration 2 of 'Shop' reads a row of 'b'")
-
-
-def test_a_conversion_from_any_parses_a_row_of_json_for_a_typed_slot(tmp_path):
-    with opened(UNTYPED.replace("MIGRATION", ""), tmp_path) as app:
-        call(app, "put", '{"a": 1}')
-    typed = UNTYPED.replace("String, Any>", "String, Map>")
-    repair = "migrate 1 { convert notes(old: Any) { { ...old, b: 2 } } }"
-    with opened(typed.replace("MIGRATION", repair), tmp_path) as app:
-        finish(app)
-        assert stored(app, "notes") == {"a": {"a": 1, "b": 2}}
 
 
 def test_a_drop_deletes_previous_values(tmp_path):

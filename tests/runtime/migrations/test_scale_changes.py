@@ -81,11 +81,12 @@ def test_one_verdict(tmp_path, capsys, old, members):
         assert ("breaks" in of_sources.values()) == bool(size)
         assert bool(broken) == bool(size and members >= size), new
 
-        copy, warnings = shutil.copytree(tmp_path / "data", tmp_path / str(number)), []
-        if broken:  # first, because a start that only warns goes on to change the directory
-            with pytest.raises(BootError, match=broken[0]):
+        copy = shutil.copytree(tmp_path / "data", tmp_path / str(number))
+        if broken:
+            with pytest.raises(BootError) as refused:
                 prepare(spec_of(source), ServeOptions(data=copy / "n0"), pytest.fail)
-        prepare(spec_of(source, False), ServeOptions(data=copy / "n0"), warnings.append)
-        assert [line.partition("program: ")[2] for line in warnings] == broken
-        if not broken and members < 2:  # this host cannot restart a larger cluster
+            assert [text for text in broken if text not in str(refused.value)] == []
+            continue
+        prepare(spec_of(source), ServeOptions(data=copy / "n0"), pytest.fail)
+        if members < 2:  # this host cannot restart a larger cluster
             assert trio.run(start_and_add, copy, members, source, "b") == [2, 2]

@@ -80,8 +80,8 @@ def test_expiring_rows_earlier_needs_confirmation(tmp_path, old, new):
     with pytest.raises(SchemaMismatch, match=hint), started(tmp_path, local(new)):
         pass
     assert compare(compiled(local(old)), compiled(local(new)))[0].weight == "breaks"
-    with started(tmp_path, local(new), None) as app, app.transaction():
-        assert (len(app.warnings), HOUR in lifetimes(app)) == (2, False)
+    with started(tmp_path, local(old)) as app, app.transaction():
+        assert HOUR not in lifetimes(app)
     with started(tmp_path, local("ttl(1h), expire_existing(1h)")) as app, app.transaction():
         assert (app.warnings, lifetimes(app)) == ([], {HOUR})
 

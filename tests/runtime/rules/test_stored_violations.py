@@ -189,7 +189,7 @@ def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount, n
 )
 def test_the_dry_run_uses_the_same_evaluator(tmp_path, monkeypatch, capsys, old, call, new, said):
     monkeypatch.chdir(tmp_path)
-    with started(tmp_path / "data", old, None) as app:
+    with started(tmp_path / "data", old) as app:
         app.call("Shop", *call)
     Path("app.cell").write_text(new)
     assert invoke(["migrate", "--check", "data", "app.cell"]) == 1

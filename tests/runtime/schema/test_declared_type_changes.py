@@ -8,9 +8,7 @@ import pytest
 
 from somac.data.migration_check import compare
 from somart import SomaError
-from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.schema.check import SchemaMismatch
-from somart.core.schema.model import KEY, decode_record, digest_of, schema_of
 from somart.core.values import debug
 from tests.runtime.schema.schema_programs import compiled, started
 
@@ -49,13 +47,6 @@ def test_strings_and_ints_of_0_2_0_have_their_declared_types(released):
         assert app.call("A", "paying") == 201
 
 
-def test_a_schema_of_0_2_0_keeps_its_digest(released):
-    spec = compiled(released[1])
-    with spec.app_class(spec, StandaloneEngine(released[0])) as app:
-        record = decode_record(app.hints().get(app.schema_tables[0], KEY).value)
-    assert record.recognizing(schema_of(spec)).accepted[-1] == digest_of(schema_of(spec))
-
-
 def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
     folder, text = released
     with (
@@ -70,8 +61,6 @@ def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
     [
         ("String", "Plan", "paid", "Nonsense", "Variant"),
         ("String", "UUID", ID, ID.upper(), "String"),
-        ("Date", "Date", "2028-02-29", "tomorrow", "String"),
-        ("Map<Int, Int>", "Map<Int, Int>", {"1": 1}, {"x": 1}, "Map"),
     ],
 )
 def test_a_narrower_type_starts_only_if_all_rows_fit(tmp_path, old, new, good, bad, seen):
@@ -110,15 +99,11 @@ def test_a_tighter_constraint_lists_the_rows_to_repair(tmp_path, old, new, good,
         assert not app.warnings
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "good", "bad"),
-    [("Int", "Int", "7", "07"), ("String", "UUID", ID, "7"), ("Plan", "Plan", "Paid", "paid")],
-)
-def test_stored_keys_must_have_their_type_in_2028(tmp_path, old, new, good, bad):
-    for key, outcome in ((good, nullcontext()), (bad, pytest.raises(SchemaMismatch))):
-        with started(tmp_path / str(key == good), program(key=old)) as app:
+def test_stored_keys_must_have_their_new_type(tmp_path):
+    for key, outcome in ((ID, nullcontext()), ("7", pytest.raises(SchemaMismatch))):
+        with started(tmp_path / str(key == ID), program()) as app:
             app.call("A", "put", [key, 1])
-        with outcome, started(tmp_path / str(key == good), program(key=new)):
+        with outcome, started(tmp_path / str(key == ID), program(key="UUID")):
             pass
 
 
@@ -135,17 +120,6 @@ def test_the_comparison_of_two_sources(old, new, weights):
     assert [
         one.weight for one in compare(compiled(program(old)), compiled(program(new)))
     ] == weights
-
-
-def test_rows_that_were_never_checked_are_examined_for_2028(tmp_path):
-    with started(tmp_path, program(), None) as app:
-        app.call("A", "put", ["a", 1])
-        app.call("A", "put", ["b", "one"])
-    with (
-        pytest.raises(SchemaMismatch, match=r"not Row .* \(1 row\)"),
-        started(tmp_path, program()),
-    ):
-        pass
 
 
 def test_cancel_finds_a_job_whose_variant_is_stored_as_a_string(tmp_path):

@@ -76,8 +76,8 @@ def test_renamed_declarations_read_and_write_the_rows_of_the_old_version(tmp_pat
         app.call("People", "flag", ["m7"])
     with started(tmp_path, NEW) as app:
         person = app.call("Folk", "one", ["k1"])
-        assert (person["_type"], person["about"], person["role"].name) == ("Person", "bk1", "Owner")
-        assert person["links"] == [{"_type": "Link", "href": "k1"}]
+        assert (person["about"], person["role"].name) == ("bk1", "Owner")
+        assert person["links"] == [{"href": "k1"}]
         assert app.call("Folk", "find", ["bk2"]) == ["m2"]
         assert app.call("Folk", "last") == ["bk99"]
         assert app.call("Folk", "held") == ["bk7"]

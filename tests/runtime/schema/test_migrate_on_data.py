@@ -32,7 +32,7 @@ cell People {
 @pytest.fixture
 def data(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with started(tmp_path / ".soma_data", OLD, None) as app:
+    with started(tmp_path / ".soma_data", OLD) as app:
         app.call("People", "fill")
     return tmp_path / ".soma_data"
 
@@ -62,11 +62,11 @@ def test_the_rows_are_counted_and_the_directory_stays_as_it_is(data, migrate):
     ("changes", "said"),
     [
         (
-            {"on greet": 'rule "adult" users.get(_id).age >= 2 on greet'},
+            {"on greet": 'rule "adult" (users[_id]?.age ?? 2) >= 2 on greet'},
             "it is false for '0'; it is false for '1' (2 rows)",
         ),
         ({"on greet": 'rule "few" users.len < 3 on greet'}, 'rule "few" does not hold'),
-        ({"tent] }": "tent] invariant users.get(_key).age < 4 }"}, "false for '4' (1 row)"),
+        ({"tent] }": "tent] invariant (users[_key]?.age ?? 0) < 4 }"}, "false for '4' (1 row)"),
         ({"tent]": "tent, unique(mail)]"}, "for '0'; it is violated for '4' (2 rows)"),
     ],
 )
@@ -77,7 +77,9 @@ def test_rules_are_evaluated_on_the_stored_rows(data, migrate, changes, said):
 
 
 def test_a_draft_declares_the_old_types(data, migrate):
-    assert migrate(data, {"zip: Int": "zip: String"}, "--draft")[1].splitlines()[1:4] == [
+    assert migrate(data, {"zip: Int": "zip: String", "zip: 1": 'zip: "1"'}, "--draft")[
+        1
+    ].splitlines()[1:4] == [
         "cell type OldUser { mail: String, age: Int, home: OldAddress }",
         "cell type OldAddress { zip: Int }",
         "migrate N { convert users(old: OldUser) { … } }",
@@ -116,7 +118,7 @@ def test_a_dry_run_converts_a_copy_and_then_checks_it(data, migrate, tmp_path, a
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     migration = f"""
     migrate 1 {{ convert users(old: User) {{ {{ ...old, age: {age} }} }} }}
-    rule "adult" users.get(_id).age >= 10
+    rule "adult" (users[_id]?.age ?? 10) >= 10
     on greet"""
     found, text = migrate(data, {"on greet": migration})
     assert (found, said in text) == (code, True), text
@@ -133,7 +135,7 @@ def test_a_dry_run_converts_a_copy_and_then_checks_it(data, migrate, tmp_path, a
     ],
 )
 def test_data_without_a_schema_is_judged_by_its_rows(tmp_path, migrate, changes, said):
-    spec = compiled(OLD, None)
+    spec = compiled(OLD)
     with spec.app_class(spec, StandaloneEngine(tmp_path / "data")) as app:
         app.call("People", "fill")
     code, text = migrate(tmp_path / "data", changes)
@@ -141,7 +143,7 @@ def test_data_without_a_schema_is_judged_by_its_rows(tmp_path, migrate, changes,
 
 
 def test_a_directory_in_use_gives_no_verdict(data, migrate):
-    with started(data, OLD, None):
+    with started(data, OLD):
         code, text = migrate(data, {})
     assert code == 1
     assert "give HOST:PORT" in text
@@ -151,7 +153,7 @@ def test_removing_all_persistent_slots_is_detected(data, migrate):
     volatile = changed(OLD, {" [persistent]": ""})
     assert migrate(data, {" [persistent]": ""})[0] == 1
     with (
-        pytest.raises(SchemaMismatch, match=r"no longer be stored \(5 rows"),
+        pytest.raises(SchemaMismatch, match=r"no longer be stored .*\(5 rows"),
         started(data, volatile),
     ):
         pass
@@ -163,7 +165,7 @@ def test_fresh_archives_the_data(data, tmp_path, capsys):
     (tmp_path / "app.cell").write_text(OLD)
     assert run_command(["run", "app.cell", "count", "--fresh"]) == 0
     assert capsys.readouterr().out == "0\n"
-    with started(data / "set-aside-1", OLD, None) as app:
+    with started(data / "set-aside-1", OLD) as app:
         assert app.call("People", "count") == 5
 
 
@@ -178,7 +180,7 @@ def test_fresh_is_rejected_for_shared_data(shared, capsys):
 @pytest.mark.parametrize("content", [None, b"", b"short", b"k" * 32])
 def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
     encrypted = {"[persistent]": "[persistent, encrypted]"}
-    with started(tmp_path / "data", changed(OLD, encrypted), None) as app:
+    with started(tmp_path / "data", changed(OLD, encrypted)) as app:
         app.call("People", "fill")
     key = tmp_path / "other.key"
     if content is not None:

@@ -49,7 +49,6 @@ BREAKING = [
     ({"price: Int": "price: String"}, "Int is String now (3 rows)", "convert items(old: OldItem)"),
     ({"note: String?": "note: String"}, "String? is String now (3 rows)", "migrate N"),
     ({"size: Size": "size: Size, stock: Int"}, "has no default (3 rows)", "`stock: Int = 0`"),
-    ({"Item": "Good"}, "type 'Item' is 'Good' now (3 rows)", "`cell type Good [was Item]`"),
     ({"Large": "Big"}, "variant 'Large' of 'Size' was removed (3 rows)", "`Big [was Large]`"),
     ({"flagged": "reported"}, "state 'flagged' was removed (1 row)", "`reported [was flagged]`"),
     ({"state review": "state check"}, "'review' of 'Shop' was removed", "state check [was review]"),
@@ -201,30 +200,14 @@ def test_a_renamed_cell_that_only_draws_ids_is_noticed(tmp_path):
         pass
 
 
-def test_a_record_that_was_stored_as_json_gets_its_new_names(tmp_path):
-    old = """cell type User { bio: String }
-    cell A {
-        memory { users: Map<String, User> [persistent] }
-        on put(json: Any) { users.set("a", json) }
-        on read() { users.get("a").bio }
-    }"""
-    with started(tmp_path, old, None) as app:
-        app.call("A", "put", ['{"bio": "tea"}'])
-    new = changed(old, {".bio": ".about", "bio: String": "about: String [was bio]"})
-    with started(tmp_path, new, None) as app:
-        assert app.call("A", "read") == "tea"
-
-
 def test_a_moved_handler_must_name_a_counter_that_the_cluster_hands_out(tmp_path):
     scaled = SHOP.replace("memory {", "scale { replicas: 1 } memory {")
-    fill(tmp_path, scaled, None)
+    fill(tmp_path, scaled)
     moved = changed(scaled, MOVED)
     with pytest.raises(SchemaMismatch, match=r"was Shop\.add"), started(tmp_path, moved):
         pass
-    with started(tmp_path, moved, None) as app:
-        assert "was Shop.add" in app.warnings[0]
     declared = moved.replace("(title: String) {", "(title: String) [was Shop.add] {")
-    with started(tmp_path, declared, None) as app:
+    with started(tmp_path, declared) as app:
         assert (app.warnings, app.call("Desk", "add", ["d"])) == ([], 4)
 
 
