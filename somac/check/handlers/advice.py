@@ -13,9 +13,8 @@ from ...frontend.expansion.builtin_names import yields_to_handlers
 from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import expr_text
 from ...resolve.annotations.routes import served_cell
-from ...resolve.code.bodies import Body, handler_body
+from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
-from ...resolve.code.name_resolution import BuiltinCall
 from ..context import CheckContext, advice, error, warning
 from ..names.duplicate_declarations import duplicate_handlers
 from ..names.name_errors import inside_try
@@ -36,7 +35,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     families: set[str] = set()
     for body in context.bodies:
         nodes = context.nodes(body.root)
-        yield from _families(context, body, families)
         if body.kind == "invariant" and _never_false(body.root):
             yield advice(
                 "A307",
@@ -45,7 +43,6 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 "use a comparison, such as `slot.len <= 100`",
             )
         if not body.native:
-            yield from _divisions(context, nodes)
             yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
@@ -79,23 +76,6 @@ def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
     )
 
 
-def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:
-    for node in calls(context.resolution.nodes(body)):
-        target = context.resolution.call(body, node)
-        info = target.builtin if isinstance(target, BuiltinCall) else None
-        if info is None or info.supported:
-            continue
-        if node.name not in families:
-            families.add(node.name)
-            yield advice(
-                "A305",
-                f"'{node.name}' belongs to the family of {info.family}, which are not part of"
-                " Soma: calling it fails at run time",
-                node,
-                f"remove `{node.name}`, or catch the error: `try {{ {node.name}(…) }}`",
-            )
-
-
 def _never_false(root: n.Node) -> bool:
     """Return whether an invariant evaluates to a non-Bool value. Only `false` violates one."""
     if isinstance(root, n.Field | n.Method):
@@ -104,24 +84,6 @@ def _never_false(root: n.Node) -> bool:
     if isinstance(root, n.Binary):
         return root.op in "+-*/%"
     return isinstance(root, n.Int | n.Float | n.Str | n.Duration | n.Percent | n.ListLit | n.Unit)
-
-
-def _divisions(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
-    for node in nodes:
-        if not (isinstance(node, n.Assign) and context.program.truncates(node)):
-            continue
-        if not isinstance(node.divisor, n.Float):
-            yield advice(
-                "A303",
-                f"'{_format_assignment(node)}' truncates when both sides are Int,"
-                " unlike '/' elsewhere",
-                node,
-                f"write `{node.name} = idiv({node.name}, …)` for integer division",
-            )
-
-
-def _format_assignment(node: n.Assign) -> str:
-    return f"{node.name} /= …" if node.op == "/=" else f"{node.name} = {node.name} / …"
 
 
 def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
@@ -215,7 +177,7 @@ def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
 
 def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
-    outcome = "rejects the write" if context.program.has.failing_invariants else "passes"
+    outcome = "rejects the write"
     for body in context.bodies:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):

@@ -28,9 +28,6 @@ from .builtin_table import (
 )
 from .builtin_traits import Trait
 
-MODEL_CALLS = "model calls"
-LINEAR_ALGEBRA = "linear algebra and risk functions"
-
 
 class Effect(Flag):
     """What an operation does besides computing its result. See `somac.resolve.code.effects`."""
@@ -201,15 +198,6 @@ _TRAITS: dict[str, Trait] = {trait: trait for trait in get_args(Trait)}
 _CONTINUED_SIGNATURE = re.compile(r",\n +")
 _ENTRY = re.compile(r"(?:\w.*\n)+ .*")
 
-_MODEL = """
-    think, think_json, tokens_used, tokens_remaining, set_budget, approve, trace, clear_trace,
-    clear_context, remember, recall"""
-
-_MATRICES = """
-    mat, rows, cols, zeros, ones, diag, eye, matrix, to_sampled, drop_sampled, sample_row,
-    importance_sample_rows, svd_lowrank, regress_sgd, clean_covariance, quantile, var_historical,
-    expected_shortfall_historical, var_gaussian, impact_sqrt"""
-
 
 def _entries(table: str) -> Iterable[tuple[str, int, str]]:
     for entry in table.split(","):
@@ -279,9 +267,6 @@ def _parse_table(table: str) -> Iterable[Builtin]:
 
 def _catalogue() -> Iterable[Builtin]:
     yield from _parse_table(ROWS)
-    for family, table in ((MODEL_CALLS, _MODEL), (LINEAR_ALGEBRA, _MATRICES)):
-        for name, _, _ in _entries(table):
-            yield Builtin(name, family=family, supported=False)
 
 
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
@@ -346,12 +331,10 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 
 def edition_form(name: str, count: int, has: Behaviours) -> Builtin | None:
     """Return the form of a builtin that an edition gives to a call with `count` arguments."""
-    if name == "round" and count > 1 and has.decimals:
+    if name == "round" and count > 1:
         return ROUND_PLACES
-    if name == "redirect" and count > 1 and not has.client_responses:
-        return REDIRECT_WITHOUT_FALLBACK
     form = FURTHER_FORMS.get(name)
-    return form if form and count == form.min_args and has.further_arguments else None
+    return form if form and count == form.min_args else None
 
 
 def items_of(name: str, count: int) -> Items:
@@ -380,9 +363,7 @@ def builtins_marked(trait: Trait) -> frozenset[str]:
 
 PROGRESS = builtins_with(Effect.STREAM)
 RESPONSE_BUILDERS = frozenset(
-    name
-    for name, builtin in BUILTINS.items()
-    if builtin.supported and builtin.signatures[0].result == "Response"
+    name for name, builtin in BUILTINS.items() if builtin.signatures[0].result == "Response"
 )
 
 

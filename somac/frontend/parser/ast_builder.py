@@ -16,7 +16,6 @@ from ..source import Source, Span
 from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..syntax.shorthands import lambda_of, map_literal, type_value, whole_name
 from . import braces, workflows
-from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
@@ -53,7 +52,7 @@ class AstBuilder:
     def __init__(
         self, source: Source, text: str, offsets: Sequence[int] | None = None, legacy: bool = True
     ) -> None:
-        self.legacy = legacy
+        self.legacy = False
         self.source = source
         self.text = text
         self.offsets = offsets
@@ -344,9 +343,6 @@ class AstBuilder:
         kind, *rest = tree.kids
         return self._signature(word(kind), rest, tree)
 
-    def visit_tool(self, tree: ParseTree) -> n.Signature:
-        return self._signature("tool", tree.kids, tree)
-
     def _signature(self, kind: str, parts: list[ParseTree], tree: ParseTree) -> n.Signature:
         name, *rest = parts
         found = {t.name: t for t in rest}
@@ -359,14 +355,6 @@ class AstBuilder:
             self.plain_string(found["string"]) if "string" in found else None,
             span=self.span(tree),
         )
-
-    def visit_capability(self, tree: ParseTree) -> tuple[str, tuple[str, ...]]:
-        name, *texts = tree.kids
-        return word(name), tuple(self.plain_string(t) for t in texts)
-
-    def visit_given(self, tree: ParseTree) -> n.Given:
-        name, type_, *constraints = tree.kids
-        return n.Given(word(name), self.build(type_), self.all(constraints), span=self.span(tree))
 
     def visit_promise(self, tree: ParseTree) -> n.Promise:
         value = tree.kids[0]
@@ -499,14 +487,6 @@ class AstBuilder:
             result = word(shown)
         return n.ScaleEntry(word(key), result, tuple(map(word, others)), span=self.span(tree))
 
-    def visit_cost(self, tree: ParseTree) -> n.Cost:
-        return n.Cost(self.all(tree.kids), span=self.span(tree))
-
-    def visit_cost_entry(self, tree: ParseTree) -> tuple[str, int | float]:
-        key, value = tree.kids
-        built = self.build(value)
-        return word(key), built.milliseconds if isinstance(built, n.Duration) else built.value
-
     def visit_variants(self, tree: ParseTree) -> n.Variants:
         return n.Variants(self.all(tree.kids), span=self.span(tree))
 
@@ -531,16 +511,6 @@ class AstBuilder:
 
     def visit_interior(self, tree: ParseTree) -> n.Interior:
         return n.Interior(self.all(tree.kids), span=self.span(tree))
-
-    def visit_runtime(self, tree: ParseTree) -> n.Runtime:
-        return n.Runtime(self.all(tree.kids), span=self.span(tree))
-
-    def visit_connect(self, tree: ParseTree) -> n.Connect:
-        cell, signal, target = (word(t) for t in tree.kids)
-        return n.Connect(cell, signal, target, span=self.span(tree))
-
-    def visit_start(self, tree: ParseTree) -> n.Start:
-        return n.Start(word(tree.kids[0]), span=self.span(tree))
 
     # --- rules and tests ---
 
@@ -662,19 +632,6 @@ class AstBuilder:
         props = self.build(properties[0]) if properties else ()
         return n.Drop(word(name), props, span=self.span(tree))
 
-    def visit_name_rule(self, tree: ParseTree) -> n.NameRule:
-        kind, *names = (word(t) for t in tree.kids)
-        return n.NameRule(kind, tuple(names), span=self.span(tree))
-
-    def visit_mutex_rule(self, tree: ParseTree) -> n.NameRule:
-        return n.NameRule("mutex_group", (word(tree.kids[0]),), span=self.span(tree))
-
-    def visit_check_rule(self, tree: ParseTree) -> n.CheckRule:
-        return n.CheckRule(self.only(tree), span=self.span(tree))
-
-    def visit_native_rule(self, tree: ParseTree) -> n.NativeRule:
-        return n.NativeRule(self.plain_string(tree.kids[0]), span=self.span(tree))
-
     def visit_assertion(self, tree: ParseTree) -> n.Assert:
         return n.Assert(self.only(tree), span=self.span(tree))
 
@@ -721,22 +678,6 @@ class AstBuilder:
         )
 
     # --- protocols ---
-
-    def visit_protocol(self, tree: ParseTree) -> n.Protocol:
-        name, *entries = tree.kids
-        roles: list[tuple[str, str]] = []
-        messages: list[n.Message] = []
-        for entry in entries:
-            if entry.name == "roles":
-                roles += ((word(a), word(b)) for a, b in (pair.kids for pair in entry.kids))
-            else:
-                messages.append(self.build(entry))
-        return n.Protocol(word(name), tuple(roles), tuple(messages), span=self.span(tree))
-
-    def visit_message(self, tree: ParseTree) -> n.Message:
-        sender, receiver, name, *args = tree.kids
-        names = tuple(word(arg.kids[0]) for arg in args)
-        return n.Message(word(sender), word(receiver), word(name), names, span=self.span(tree))
 
     # --- statements and constraints ---
 
@@ -910,7 +851,7 @@ class AstBuilder:
         if otherwise.name == "string":
             reason = self.visit_string(otherwise)
             text = reason.value
-            if not self.legacy and any(isinstance(part, n.Hole) for part in reason.parts):
+            if any(isinstance(part, n.Hole) for part in reason.parts):
                 rejection = n.Refusal(_CONFLICT, reason, span=reason.span)
                 return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
         return n.Require(self.build(constraint), text, span=self.span(tree))
@@ -1186,11 +1127,7 @@ class AstBuilder:
     def _branch(self, tree: ParseTree) -> n.Block:
         """Build a branch of an `if` expression. A final `legacy` return is just its value."""
         block: n.Block = self.build(tree)
-        last = block.statements[-1] if block.statements else None
-        if not (self.legacy and isinstance(last, n.Return)) or last.value.span == last.span:
-            return block
-        value = n.ExprStmt(last.value, span=last.span)
-        return n.Block((*block.statements[:-1], value), span=block.span)
+        return block
 
     def _check_chain(self, tree: ParseTree, rest: list[ParseTree]) -> None:
         if len(rest) > limits.ELSE_IFS:
@@ -1232,7 +1169,7 @@ class AstBuilder:
 
     def text_literal(self, tree: ParseTree) -> n.Str:
         """Build a string literal without interpolation."""
-        value = self.plain_string(tree) if self.legacy else self.visit_string(tree).value
+        value = self.visit_string(tree).value
         triple = word(tree).startswith('"""')
         return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
 
@@ -1342,7 +1279,7 @@ class AstBuilder:
             return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
         if self.offsets is not None:
             offsets = [self.offsets[i] for i in offsets]
-        parts = interpolate(self.source, value, offsets, self.legacy)
+        parts = interpolate(self.source, value, offsets, False)
         if "{{" in value:
             value = "".join(part if isinstance(part, str) else _braced(part) for part in parts)
         return n.Str(value, parts, triple, span=self.span(tree))
@@ -1353,7 +1290,7 @@ class AstBuilder:
 
     def _string_value(self, tree: ParseTree) -> tuple[str, Sequence[int]]:
         try:
-            return string_value(word(tree), tree.start, self.legacy)
+            return string_value(word(tree), tree.start, False)
         except InvalidEscape as invalid:
             escape = ParseTree("", invalid.args[0], invalid.args[1], [], self.text)
             hint = r"the escapes are \n \r \t \" \\ \u00e9 and \u{1f600}; a literal brace is `{{`"
@@ -1383,13 +1320,13 @@ def interpolate(
 ) -> tuple[str | n.Hole, ...]:
     """Split a string into literal text and interpolations."""
     visible = value
-    if not legacy and "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
+    if "\\u" in source.text[offsets[0] : offsets[-1]]:  # `\u007b` opens nothing
         escaped = (source.text[at] == "\\" for at in offsets)
         visible = "".join(
             _MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False)
         )
     parts: list[str | n.Hole] = []
-    pieces = braces.legacy_pieces(value) if legacy else braces.pieces(visible)
+    pieces = braces.pieces(visible)
     for piece in pieces:
         if isinstance(piece, str):
             parts.append(piece if visible is value else piece.translate(_UNMASK))
@@ -1399,7 +1336,7 @@ def interpolate(
             span = Span(source, places[0], places[-1])
             parts.append(n.Hole(text, None, _UNCLOSED, expects_end=True, span=span))
         else:
-            parts.append(_parse_interpolation(source, text, places, legacy))
+            parts.append(_parse_interpolation(source, text, places, False))
     return _merged(parts)
 
 
@@ -1422,23 +1359,19 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], lega
     inner = offsets[1:]
     if path := _path(source, text, inner):
         return n.Hole(text, path, span=span)
-    scanned = scan(text, nested_strings=not legacy)
+    scanned = scan(text, nested_strings=True)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
-    if legacy and (error := reserved_word_error(scanned, source.text)):
-        return n.Hole(text, None, error, span=span)
     from . import packrat  # importing parsimonious would slow commands that parse nothing
 
     try:
         tree = packrat.match(
             "hole", scanned.clean, scanned.tokens[0].start if scanned.tokens else 0
         )
-        if tree.kids[1:] and not legacy:
+        if tree.kids[1:]:
             raise RuleMismatch("END", tree.kids[1].start)
-        builder = AstBuilder(source, scanned.clean, inner, legacy)
+        builder = AstBuilder(source, scanned.clean, inner, False)
         expr = builder.build(tree.kids[0])
-        if legacy and any(isinstance(node, n.NamedArgument) for node in walk(expr)):
-            return n.Hole(text, None, "expected ')', found '='", span=span)  # it was always text
     except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)
         at_end = index >= len(scanned.tokens)
