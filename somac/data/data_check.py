@@ -41,6 +41,7 @@ from somart.core.schema.model import (
 )
 from somart.core.schema.survey import Finding, Survey
 from somart.core.schema.type_changes import DEFAULTS, ORPHANS
+from somart.core.schema.unchecked_data import UncheckedData
 from somart.core.schema.validation import suspect_stored_rows
 from somart.core.storage.hints import pages, yield_to_requests
 from somart.core.txn.outbox.job_outbox import decode_job
@@ -123,7 +124,7 @@ class DataCheck:
             for finding in await self._stranded_jobs():
                 yield finding
         else:
-            record = decode_record(entry.value).recognizing(self._schema)
+            record = decode_record(entry.value)
             for finding in scale_findings(record.schemas[0], self._schema, self._members):
                 yield finding
         check = SchemaCheck(self._app, print)
@@ -209,23 +210,7 @@ class DataCheck:
         return f": {', '.join(ids)}"
 
     async def _inferred_schema(self) -> Schema:
-        """Return what data without a stored schema shows: its tables, and the states in use."""
-        tables = {}
-        for name in sorted(self._stored_tables):
-            if (table := _table_named(name)) is None:
-                continue
-            now = self._schema.tables.get(name)
-            if now is not None and now.kind == SLOT:
-                declared = parse_type(now.type)
-                untyped = declared._replace(args=(*declared.args[:-1], ANY))
-                table = replace(table, type=str(untyped if declared.args else ANY))
-            elif now is not None and now.kind == MACHINE:
-                states = dict(now.states)
-                async for page in pages(self._app.engine, self._survey.tables[name][0]):
-                    states = states | {str(e.value): str(e.value) for _, e in page} | states
-                table = replace(table, states=states)
-            tables[name] = table
-        return Schema(tables, cells=tuple(table.cell for table in tables.values()))
+        return await UncheckedData(self._app, self._schema).inferred_schema(self._stored_tables)
 
     async def _stranded_jobs(self) -> list[MigrationFinding]:
         stranded: Counter[str] = Counter()
@@ -290,7 +275,7 @@ class DataCheck:
     # --- rules ------------------------------------------------------------------------------------
 
     async def _of_rules(self) -> list[MigrationFinding]:
-        """Validate all constraints afresh, and slot types if an edition enforces them."""
+        """Validate all constraints afresh, and the types of the slots."""
         app = self._app
         rules = app.rules or Rules(app)
         for decl in (one for cell in app.cells.values() for one in cell.soma_slots.values()):
@@ -343,12 +328,3 @@ def _constraints(types: StoredTypes, row: TypeName) -> Counter[object]:
     return Counter(constraint for declared in pending for constraint in declared.constraints)
 
 
-def _table_named(name: str) -> Table | None:
-    """Return the slot, state machine or outbox that has this stored name, if any has."""
-    cell, _, last = name.rpartition(".")
-    if cell.endswith(".#machine") and "#" not in last:
-        cell = cell.removesuffix(".#machine")
-        return Table(MACHINE, cell, cell, last)
-    if "#" in cell or not cell or ("#" in last and last != "#outbox"):
-        return None
-    return Table(JOBS, cell, cell) if last == "#outbox" else Table(SLOT, cell, cell, last)

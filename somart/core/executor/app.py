@@ -66,6 +66,7 @@ from .file_transfer import FileScope
 from .imported_ids import reserve_keys
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
+from .old_data import check_store
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
@@ -290,6 +291,8 @@ class App:
             self.loop.attach(FileLayout(self, self.files, tables))
         self.edit_log = EditLog(self, self.cells)
         self._bind_key_methods()
+        self.unchecked_tables = check_store(self.spec, self.engine)
+        """The tables of the data directory whose rows were stored without a schema."""
         self.engine.open()
         if self.migrations is not None:
             try:

@@ -12,6 +12,21 @@ if TYPE_CHECKING:
     from ..txn.host import Host
 
 OWN_SCHEMA = "#own_schema"
+KEY, DIGEST = "schema", "digest"
+"""The keys of the record and of its program's digest, which is all that most starts read."""
+SLOT, MACHINE, JOBS = "slot", "machine", "jobs"
+
+
+def kind_of_table(name: str) -> str | None:
+    """Return what a stored table is by its name, or None for one of the runtime's own."""
+    cell, _, last = name.rpartition(".")
+    if cell.endswith(".#machine") and "#" not in last:
+        return MACHINE
+    if "#" in cell or not cell:
+        return None
+    if last == "#outbox":
+        return JOBS
+    return None if "#" in last else SLOT
 
 
 def is_shared(table: TableHandle) -> bool:

@@ -34,6 +34,7 @@ from ..operations.site import Site, dashboard_warning
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
+from ..executor.old_data import check_directory
 from ..schema.check import SchemaMismatch
 from ..schema.start import check_schema
 from ..storage.interface import AnyStore
@@ -280,6 +281,8 @@ class ServerNode:
             if options.cluster.join:
                 require_scale(spec)
             part = "cluster" if in_cluster(spec, options) else "standalone"
+        if part == "cluster":  # a member changes its directory before it creates the app
+            check_directory(spec, options.data)
         context = NodeContext(spec, options, log, stopper, self.http_port, self._listen)
         backend: NodeBackend = parts.load(part).open_backend(context)
         return backend

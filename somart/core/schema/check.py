@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from ..base import limits
 from ..errors import SomaError
 from ..executor.imported_ids import apply_reserved_ids
+from ..executor.old_data import UnconfirmedData
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
 from ..model.workflow_spec import queue_at
@@ -233,7 +234,7 @@ class SchemaCheck:
 
     def adopt(self) -> bool:
         """Record the schema without an event loop if there is none yet, and return whether so."""
-        if any(self._hinted(KEY)) or self.must_migrate:
+        if any(self._hinted(KEY)) or self.must_migrate or self._app.unchecked_tables:
             return False
         record = SchemaRecord().followed_by(self.schema, self._digest, [], [])
         with self._app.transaction():
@@ -319,7 +320,12 @@ class SchemaCheck:
         stored = await self.transact(self._stored)
         self._admit_runs(stored.records, stored.schemas.values())
         deploy = stored.deploy.joined_by(self.version)
-        verdicts = await self._accepted(stored, has_other_writers=deploy.is_open)
+        try:
+            verdicts = await self._accepted(stored, has_other_writers=deploy.is_open)
+        except UnconfirmedData:
+            if await self.transact(self._stored) == stored:
+                raise
+            return False  # the rows may be those of a node that has started meanwhile
         before = verdicts[0][0]
         if not stored.deploy.is_open:
             deploy = deploy._replace(accepted=before.accepted)
@@ -460,14 +466,14 @@ class SchemaCheck:
     ) -> Verdicts:
         """Judge each record, the shared one as if only the `accepted` programs had started."""
         from .judge import Judge
+        from .unchecked_data import UncheckedData
 
+        data = UncheckedData(self._app, self.schema)
         judge = Judge(self._app, self.schema, await self.pending(), has_other_writers)
         verdicts = []
         for table, text in zip(self._tables, stored.records, strict=True):
-            text = text or stored.records[0]  # without one of its own, its data is new or restored
-            record = (
-                SchemaRecord() if text is None else decode_record(text).recognizing(self.schema)
-            )
+            # Without a record of its own, a node's data is new or restored.
+            record = await data.record(table, text, fallback=stored.records[0])
             scope = is_shared(table) if self._tables[1:] else None
             judged = (
                 replace(record, accepted=(*accepted,)) if accepted and is_shared(table) else record

@@ -15,6 +15,11 @@ from ..base import limits
 from ..base.editions import Behaviours, behaviours_of
 from ..base.lazy_dataclass import Frozen
 from ..errors import SomaError
+from ..executor.schema_tables import DIGEST as DIGEST
+from ..executor.schema_tables import JOBS as JOBS
+from ..executor.schema_tables import KEY as KEY
+from ..executor.schema_tables import MACHINE as MACHINE
+from ..executor.schema_tables import SLOT as SLOT
 from ..model.migration_spec import ConversionSpec
 from ..model.slot_properties import lifetime_of, rules_of
 from ..model.stored_types import IN_VALUES, StoredTypes, without_constraints
@@ -26,9 +31,6 @@ if TYPE_CHECKING:
     from ..txn.cell import Cell
     from ..txn.program import ProgramSpec
 
-SLOT, MACHINE, JOBS = "slot", "machine", "jobs"
-KEY, DIGEST = "schema", "digest"
-"""The keys of the record and of its program's digest, which is all that most starts read."""
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
 _OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form", "not_secret"}

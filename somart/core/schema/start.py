@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import SomaError
+from ..executor.old_data import UnconfirmedData
 from ..model.migration_spec import StartHookFailed, WrongVersion
 from .check import Log, SchemaMismatch
 from .deploy import Deploy
@@ -52,7 +53,7 @@ async def check_schema(
             try:
                 await deploy.prepare(hook)
                 done.set()
-            except (SchemaMismatch, WrongVersion, StartHookFailed):
+            except (SchemaMismatch, UnconfirmedData, WrongVersion, StartHookFailed):
                 raise
             except SomaError as error:
                 if not (tried.is_set() or is_known):

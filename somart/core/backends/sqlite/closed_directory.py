@@ -8,9 +8,15 @@ from pathlib import Path
 
 import apsw
 
-from .database import DATABASE
+from ...base import limits
+from ...errors import STORAGE, SomaError
+from .database import BEGAN_EMPTY, DATABASE
 from .disk_health import storage_error
 from .member_directory import MEMBERS, catalogue, other_members
+
+
+class DirectoryInUse(SomaError):
+    """Another process has locked a data directory."""
 
 
 def open_exclusively(file: Path) -> apsw.Connection:
@@ -43,6 +49,15 @@ class ClosedDirectory:
         """The number of members that its cluster has had, or 0 if it belongs to none."""
         return len(other_members(self.connection, self.names)) + 1 if self.count(MEMBERS) else 0
 
+    @property
+    def began_empty(self) -> bool:
+        """Whether it was created by a node that stores only rows of their declared types."""
+        marks = "SELECT 1 FROM soma_meta WHERE key = ?"
+        return bool(self.names and self.connection.execute(marks, (BEGAN_EMPTY,)).fetchall())
+
+    def has_rows(self, table: str) -> bool:
+        return self._select(table, 'SELECT 1 FROM "{}" LIMIT 1') is not None
+
     def count(self, table: str) -> int:
         """Return the number of rows of a table, or 0 if it is missing."""
         return int(self._select(table, 'SELECT count(*) FROM "{}"') or 0)
@@ -59,17 +74,21 @@ class ClosedDirectory:
 
 
 @contextmanager
-def closed_directory(folder: Path) -> Iterator[ClosedDirectory]:
-    """Lock a directory that has a database. Raises SomaError if it is in use or unreadable."""
+def closed_directory(folder: Path, waits: bool = False) -> Iterator[ClosedDirectory]:
+    """Lock a directory that has a database. Raises SomaError if it is in use or unreadable.
+
+    If it `waits`, it gives a process that is stopping the time to release the directory.
+    """
     try:
         connection = open_exclusively(folder / DATABASE)
         try:
+            if waits:
+                connection.set_busy_timeout(limits.LOCK_WAIT_MS)
             yield ClosedDirectory(connection)
         finally:
             connection.close()
     except (apsw.BusyError, apsw.LockedError) as error:
-        raise storage_error(
-            f"the data directory '{folder}' is in use by another process"
-        ) from error
+        message = f"the data directory '{folder}' is in use by another process"
+        raise DirectoryInUse(message, STORAGE) from error
     except apsw.Error as error:
         raise storage_error(f"cannot read '{folder / DATABASE}': {error}") from error

@@ -63,6 +63,9 @@ RESTORING = "soma.restoring"
 LEGACY_INDEX_FILES = "soma.index-*"
 """Soma 0.2 kept its indexes in these files, and rebuilds them if they are missing."""
 
+BEGAN_EMPTY = "began empty"
+"""The key in `soma_meta` of a file that a node has created, and not a restore or an old release."""
+
 _VERSION = "1"
 
 
@@ -235,6 +238,8 @@ class Database:
         run("UPDATE soma_meta SET value = value + 1 WHERE key = 'opens'")
         staging_tables.retire_staging_tables(run)
         self._read_catalogue()
+        if not self._sql and self._role != "tool":
+            run("INSERT OR IGNORE INTO soma_meta VALUES (?, 1)", (BEGAN_EMPTY,))
         self._checksums.open(self.opens)
 
     def _read_catalogue(self) -> None:

@@ -1,0 +1,89 @@
+"""Refuses data whose program may have had an older meaning (design/schemas.md).
+
+Before edition 2028, some constructs had other results and a slot could hold any value. The line
+`edition = "2028"` in soma.toml confirms that the program has been upgraded since.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..backends.placement import SCHEMA
+from ..errors import SomaError
+from ..model.stored_types import EDITION
+from .schema_tables import KEY, OWN_SCHEMA, kind_of_table
+
+if TYPE_CHECKING:
+    from ..backends.sqlite.closed_directory import ClosedDirectory
+    from ..backends.sqlite.engine import StandaloneEngine
+    from ..storage.interface import Store
+    from ..txn.program import ProgramSpec
+
+
+class UnconfirmedData(SomaError):
+    """The data is older than edition 2028, and soma.toml does not confirm the upgrade."""
+
+    def __init__(self, edition: str | None) -> None:
+        writer = f"of edition {edition}" if edition else "without an edition"
+        super().__init__(
+            f"the stored data was written by a program {writer}, whose code may mean something else"
+            " now. Upgrade the program with `soma fix` of Soma 0.8.0 (see `soma explain upgrading`),"
+            f' and confirm that with `edition = "{EDITION}"` under [package] in soma.toml; the line'
+            " can go after one start. Nothing was changed; in development, --fresh archives the data"
+        )
+
+
+def check_store(spec: ProgramSpec, store: Store) -> list[str]:
+    """Do what `check_directory` does for the directory that a store is about to open."""
+    local: StandaloneEngine = getattr(store, "local", store)  # type: ignore[arg-type]
+    durable = [table.name for table in local.stored()]
+    if local.data_dir is None or local.database is not None or not durable:
+        return []
+    # Beside PostgreSQL, the directory may also have rows that the node does not read.
+    return check_directory(spec, local.data_dir, None if SCHEMA in durable else durable)
+
+
+def check_directory(
+    spec: ProgramSpec, folder: Path, used_tables: Collection[str] | None = None
+) -> list[str]:
+    """Return the tables of a closed directory whose rows have no schema, and so are unchecked.
+
+    Raises UnconfirmedData, or SomaError if the directory is in use. It changes no file.
+    """
+    # Lazy: an app in memory needs no SQLite.
+    from ..backends.sqlite.closed_directory import DirectoryInUse, closed_directory
+    from ..backends.sqlite.database import DATABASE
+
+    if not (folder / DATABASE).exists():
+        return []
+    try:
+        with closed_directory(folder, waits=True) as directory:
+            editions = _stored_editions(directory)
+            # A member receives rows before it stores its schema, and may be killed in between.
+            if EDITION in editions or (not editions and directory.began_empty):
+                return []
+            names = directory.names if used_tables is None else used_tables
+            filled = [name for name in names if _holds_rows(directory, name)]
+    except DirectoryInUse:
+        raise
+    except SomaError:
+        return []  # the engine reports a damaged directory, with the remedy
+    if filled and not spec.states_edition:
+        raise UnconfirmedData(editions[0] if editions else None)
+    return [] if editions else filled
+
+
+def _stored_editions(directory: ClosedDirectory) -> list[str | None]:
+    """Return the edition of the last program in each stored schema, without decoding the rest."""
+    records = (directory.string(table, KEY) for table in (OWN_SCHEMA, SCHEMA))
+    try:
+        return [json.loads(record)["schemas"][0].get("edition") for record in records if record]
+    except (ValueError, LookupError, TypeError) as error:
+        raise SomaError(f"the stored schema cannot be read: {error}") from None
+
+
+def _holds_rows(directory: ClosedDirectory, table: str) -> bool:
+    return kind_of_table(table.removesuffix("#log")) is not None and directory.has_rows(table)
