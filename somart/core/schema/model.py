@@ -296,7 +296,7 @@ def schema_of(spec: ProgramSpec) -> Schema:
         spec.types,
         handlers,
         paths,
-        spec.edition,
+        "2028",
         scales,
         last,
         steps,
