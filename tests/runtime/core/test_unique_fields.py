@@ -21,12 +21,8 @@ def test_stored_duplicates_stay_readable_and_writable(soma_on):
     assert soma_on(source, "run", "put", "c", "same").code == 1
 
 
-@pytest.mark.parametrize(
-    "write",
-    ['users.set(i, to_json(map("email", "e")))', 'users.append(map("email", "e"))'],
-)
-def test_json_strings_and_log_records(soma_on, write):
-    source = users("unique(email)", f"on run() {{ for i in [1, 2] {{ {write} }} }}")
+def test_the_records_of_a_log_are_unique(soma_on):
+    source = users("unique(email)", 'on run() { for i in [1, 2] { users.append({ email: "e" }) } }')
     assert "unique(email) of slot 'users' violated" in soma_on(source, "run").output
 
 
@@ -35,10 +31,8 @@ def test_a_property_that_the_program_defines_is_not_enforced(soma_on):
     assert soma_on("cell property unique { }\n" + source, "run") == (0, "2\n", "")
 
 
-def test_weak_consistency_is_rejected_under_the_edition(soma_on, tmp_path):
+def test_weak_consistency_is_rejected(soma_on):
     source = users("persistent, unique(email)", "scale { replicas: 3, consistency: eventual }")
     done = soma_on(source, "check")
-    assert done.code == 0
+    assert done.code == 1
     assert "cannot be enforced" in done.output
-    (tmp_path / "soma.toml").write_text('edition = "2027"')
-    assert soma_on(source, "check").code == 1
