@@ -15,7 +15,7 @@ from somac.frontend.catalogue.builtins import BUILTINS
 from somac.plan.stages import StageMethod
 from tests.support.paths import ROOT
 
-NAMES = {name for name, builtin in BUILTINS.items() if builtin.supported}
+NAMES = set(BUILTINS)
 CATALOGUE = ROOT / "somac/frontend/catalogue"
 PLANNER = re.compile(r"somac/plan/|/query_plans?\.py")
 """Matches the modules that have code for each stage of a query. Stages are named like builtins."""

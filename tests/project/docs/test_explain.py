@@ -9,7 +9,7 @@ import pytest
 
 from somac import manifest
 from somac.cli.source_commands.explain import explain_word
-from somac.frontend.catalogue.annotations import ANNOTATIONS, meanings_of
+from somac.frontend.catalogue.annotations import ANNOTATIONS
 from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE
 from somac.frontend.syntax.lexer import CONTEXTUAL_KEYWORDS, HARD_KEYWORDS
 from somac.lsp.completion import SECTIONS, STATEMENTS, TYPES
@@ -84,9 +84,8 @@ def test_no_keyword_or_annotation_leads_to_a_design_page():
 
 
 def test_every_builtin_has_its_entry(explain):
-    for name, builtin in (NATIVE | BUILTINS).items():
-        is_in_use = builtin.supported or meanings_of(name)
-        assert (f"{name}(" if is_in_use else "not implemented") in explain(name)
+    for name in NATIVE | BUILTINS:
+        assert f"{name}(" in explain(name)
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from openapi_spec_validator import validate
 
-from somac.check.http.routes import route_errors
+from somac.check import check
 from somac.load import load_text
 from somac.manifest import parse_manifest
 from somart.core.http.api_description.openapi import mounted_at
@@ -87,7 +87,7 @@ def test_client_credentials_come_from_the_form_or_a_basic_header():
 def test_invalid_prefixes_are_rejected(option, path, message):
     source = f'const ITEMS = [1]\ncell A [{option}] {{ on f() [GET "{path}"] {{ 1 }} }}'
     loaded = load_text(source)
-    (error,) = loaded.diagnostics or route_errors(loaded.program)
+    (error,) = loaded.diagnostics or check(loaded.program, Manifest())
     assert message in error.message
 
 

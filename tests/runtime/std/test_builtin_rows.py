@@ -115,7 +115,6 @@ ARGUMENTS = {
     }.items()
     for name in names.split()
 }
-SUPPORTED = [name for name, builtin in BUILTINS.items() if builtin.supported]
 CALLS = [(name, args) for name, calls in ARGUMENTS.items() for args in calls]
 
 
@@ -141,7 +140,7 @@ def observed(items, result):
     return Items.EACH if type(result) in (list, dict) and len(result) <= len(items) else Items.NONE
 
 
-@pytest.mark.parametrize("name", SUPPORTED)
+@pytest.mark.parametrize("name", BUILTINS)
 def test_each_row_is_checked_or_claims_nothing(name):
     builtin = BUILTINS[name]
     if builtin.effects:

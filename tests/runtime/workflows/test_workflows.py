@@ -15,7 +15,6 @@ from somac.load import load, load_text
 from somac.lsp.indexer import build_symbol_index
 from somac.lsp.outline import outline
 from somac.manifest import Manifest
-from somac.reports.describe import describe
 from somart.testing import TestApp
 from tests.runtime.migrations.migration_programs import spec_of
 from tests.support.module_printer import cell_text
@@ -118,11 +117,10 @@ def test_tools_show_the_source():
     program, text = load(BILLING).program, BILLING.read_text()
     steps = ["charging", "refunding", "waiting"]
     (entry,) = (entry for entry in outline(program)[0].below if entry.name == "upgrade")
-    described, page = describe(program), program_page(program, "Billing").markdown
+    page = program_page(program, "Billing").markdown
     assert [step.name for step in entry.below] == steps
-    assert [step["name"] for step in described["cells"][0]["workflows"][0]["steps"]] == steps
     assert "### Workflow upgrade\n\nSells a seat." in page
-    assert "wf" not in f"{outline(program)} {described['cells']} {page}".replace(str(BILLING), "")
+    assert "wf" not in f"{outline(program)} {page}".replace(str(BILLING), "")
     index = build_symbol_index(program)
     for use, declaration in (("receipt) [", "receipt ="), ("refund(", "refund(receipt:")):
         symbol = index.at(str(BILLING), text.index(use)).symbol
