@@ -9,7 +9,7 @@ from openapi_spec_validator import validate
 
 from somac.check import check
 from somac.load import load_text
-from somac.manifest import parse_manifest
+from somac.manifest import Manifest, parse_manifest
 from somart.core.http.api_description.openapi import mounted_at
 from tests.runtime.auth.served_programs import Served
 

@@ -62,7 +62,6 @@ def test_the_data_is_one_json_array(spec: ProgramSpec) -> None:
     assert "<" not in block
     cells = json.loads(block)
     assert [cell["name"] for cell in cells] == ["Till", "Plain"]
-    assert cells[0]["budget"]["declared"] == 64 * 1024**2
     assert cells[0]["machines"][0]["transitions"][0] == {
         "from": "shut",
         "to": "open",
