@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from hashlib import sha256
 from itertools import chain, count, islice
 from tempfile import TemporaryFile
@@ -13,7 +12,6 @@ from typing import IO
 import msgspec
 
 from somart.core.base import limits
-from somart.core.errors import SomaError
 from somart.core.protocols.wire.messages import BULK, IMPORT, Command, Status
 from somart.data_commands.bulk_import import BulkRequest, BulkResponse
 
@@ -40,8 +38,7 @@ class BulkLoad:
         first = list(islice(rows, limits.IMPORT_ROWS + 1))
         rows = chain(first, rows)
         if len(first) > limits.IMPORT_ROWS:  # fewer fit in one transaction
-            with suppress(SomaError):  # a node of Soma 0.3 has no bulk path
-                self._opened = self._send(BulkRequest("open"))
+            self._opened = self._send(BulkRequest("open"))
             self._prefixes = tuple(f'[["{name}",' for name in self._opened.targets)
         if not self._prefixes:
             self._close()

@@ -67,9 +67,11 @@ def _pending_findings(
         title = f"migration {migration.number} of '{cell.soma_name}'"
         for awaited in (pair for step in migration.rewrites for pair in step.awaited):
             yield version_finding(f"{title} may strand entities: {stranding(*awaited)}")
-        if not versions.old.has.migrations and cell.soma_scale is not None:
-            advice = "stop all nodes, or first deploy the edition without the migration"
-            yield MigrationFinding("stop", f"{title} cannot fence nodes without an edition", advice)
+        if not versions.old.was_enforced and cell.soma_scale is not None:
+            advice = "stop all nodes, or first deploy the upgraded program without the migration"
+            yield MigrationFinding(
+                "stop", f"{title} cannot fence the nodes of a program without an edition", advice
+            )
         else:
             yield rollout_finding(title, migration, migration in held, versions.new.types)
         has_rules = any(owner.soma_rules for owner in versions.spec.all_cells)

@@ -16,7 +16,7 @@ from somart.core.executor.job_binding import missing_for
 from somart.core.jobs.transactions import transact
 from somart.core.migrations.history import held_back
 from somart.core.migrations.runner import run_pending
-from somart.core.model.stored_types import ANY, StoredTypes, TypeName, parse_type
+from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
 from somart.core.model.workflow_spec import is_generated
 from somart.core.rules.constraint import Constraint
 from somart.core.rules.registry import Rules
@@ -30,11 +30,9 @@ from somart.core.schema.judge import Judge
 from somart.core.schema.model import (
     JOBS,
     KEY,
-    MACHINE,
     SLOT,
     Schema,
     SchemaRecord,
-    Table,
     decode_record,
     digest_of,
     schema_of,
@@ -326,5 +324,3 @@ def _constraints(types: StoredTypes, row: TypeName) -> Counter[object]:
     for declared in pending:  # grows during iteration
         pending += declared.args
     return Counter(constraint for declared in pending for constraint in declared.constraints)
-
-

@@ -37,7 +37,7 @@ def accept_descriptions(codecs: Codecs) -> None:
     """Let the importer's codecs read `<5 bytes, sha256:…>` where a type has a `File`."""
     for kind in codecs.declared.values():
         if isinstance(kind, FileType):
-            kind.fields["content"] = _DescribedContent("Bytes", kind.fields["content"].strict)
+            kind.fields["content"] = _DescribedContent("Bytes")
 
 
 class ExportedFiles:

@@ -249,7 +249,7 @@ class Importer:
                 yield from self._database_rows(database)
         elif self._options.source:
             yield from self._encoded(read_source(self._options))
-        for target in self._targets:  # a node of Soma 0.3 rejects this for other slots
+        for target in self._targets:
             if (last := self._last_ids[target.name]) and (target.has_id_keys or target.records_ids):
                 self._send(ImportRequest("advance", target=target.name, after=last))
 

@@ -66,8 +66,7 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
     if issubclass(kind, n.Setting):
         return background.setting_findings, access.policy_findings
     if issubclass(kind, Manifest):
-        # Its edition decides which values are valid.
-        return *_STORED, layout.package_findings, access.credential_findings
+        return layout.package_findings, access.credential_findings
     if issubclass(kind, n.Const | n.Alias | n.Use):
         return ()  # loading replaces them, so they are judged where they are used
     if issubclass(kind, n.Face | n.Rules | n.Test):

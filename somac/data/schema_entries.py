@@ -13,6 +13,7 @@ from itertools import count
 from msgspec import Struct
 
 from somart.core.model.stored_types import (
+    EDITION,
     NO_OPTIONS,
     StoredField,
     StoredRecord,
@@ -246,7 +247,7 @@ def schema_from(cells: Mapping[str, CellEntry]) -> Schema:
                 calls = (*outbox.calls, (_stored(path, key), size))
                 tables[f"{caller}.#outbox"] = replace(outbox, calls=calls)
     numbers = {path: cell.migrations for path, cell in cells.items() if cell.migrations}
-    return Schema(tables, types.types, handlers, (*cells,), "2028", migrations=numbers, rules=())
+    return Schema(tables, types.types, handlers, (*cells,), EDITION, migrations=numbers, rules=())
 
 
 class _TypeCollector:

@@ -55,11 +55,7 @@ _HANDLER = "_soma_eval"
 
 
 class StatedCaller(msgspec.Struct):
-    """An operator who acts as the user `name`, or anonymously. `claims` are JSON.
-
-    It takes the place of the operator's name, so that version 0.4 rejects the command instead of
-    running it as the system.
-    """
+    """An operator who acts as the user `name`, or anonymously. `claims` are JSON."""
 
     operator: str
     name: str | None
@@ -195,7 +191,7 @@ def _printed(request: EvalRequest, app: App, value: Value) -> str | None:
     if value is None:
         return None
     if request.literal:
-        return Literals(app.spec.types, True).of(value)
+        return Literals(app.spec.types).of(value)
     return inert_text(described(value))
 
 

@@ -20,11 +20,10 @@ _LAST_SHORT_ESCAPE = 0xFFFF
 
 
 class Literals:
-    """The literals of a program's types. Older editions lack the escapes for braces."""
+    """The literals of a program's types."""
 
-    def __init__(self, types: StoredTypes, has_escapes: bool) -> None:
+    def __init__(self, types: StoredTypes) -> None:
         self._uses = Counter(x.name for kind in types.sums.values() for x in kind.variants)
-        self._has_escapes = has_escapes
 
     def of(self, value: Value) -> str:
         """Return code that evaluates to exactly this value. Raises SomaError if there is none."""
@@ -37,31 +36,17 @@ class Literals:
                 return f'decimal("{value:f}")'
             case bytes():
                 return f'bytes("{value.hex()}", "hex")'
-            case str() if not self._can_quote(value):
-                return f"{self.of(value.encode(errors='surrogatepass'))}.text"
-            case dict() if not all(map(self._can_quote, value)):
-                return f"map({', '.join(self.of(x) for entry in value.items() for x in entry)})"
             case Lambda():
                 raise SomaError("a lambda has no literal")
             case Variant() if value.type_name == FILE_TYPE:
                 raise SomaError("a streamed file has no literal: recover it with `soma import`")
             case Variant() if is_markup(value):
-                if not self._can_quote(text(value)):
-                    raise SomaError("this markup has no literal before edition 2028")
                 return f"markup({_quoted(text(value))})"
         return _written(value, self.of, self._name)
-
-    def _can_quote(self, string: str) -> bool:
-        return self._has_escapes or not _has_modern_escape(_quoted(string))
 
     def _name(self, variant: Variant) -> str:
         is_unique = self._uses[variant.name] <= 1
         return variant.name if is_unique else f"{variant.type_name}.{variant.name}"
-
-
-def _has_modern_escape(code: str) -> bool:
-    """Return whether code has an escape of `_quoted` that older editions read as plain text."""
-    return any(escaped in "ur" for escaped in re.findall(r"\\(.)", code))
 
 
 def inert_text(value: Value) -> str:

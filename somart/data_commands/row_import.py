@@ -131,8 +131,6 @@ class ImportResponse(msgspec.Struct):
     """The last migration of each cell, or 0."""
     outcomes: list[Outcome] = []
     """What "recover" has done with each row."""
-    reads_history: bool = False
-    """Whether the node knows "deletions" and "has", which Soma 0.7 does not."""
 
     @property
     def batch_chars(self) -> int:
@@ -217,7 +215,6 @@ class _Step:
     def describe(self) -> None:
         spec = self._app.spec
         self.response = ImportResponse(self._declared, spec.types, spec.manifest.serve.max_body)
-        self.response.reads_history = True
         schema = schema_of(spec)
         self.response.schema = digest_of(schema)
         self.response.migrations = {cell: schema.migrations.get(cell, 0) for cell in schema.cells}

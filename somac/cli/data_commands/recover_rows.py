@@ -107,9 +107,8 @@ def _recover(
                 raise
         for warning in cleared_link_warnings(links, recovery.outcomes):
             _warn(warning)
-        if recovery.node.reads_history:
-            for remedy in missing_parent_remedies(app, tables, recovery.outcomes, send):
-                report(remedy)
+        for remedy in missing_parent_remedies(app, tables, recovery.outcomes, send):
+            report(remedy)
     if options.tenant or any(table.history for table in tables):
         _print_sources(tables, recovery.outcomes)
     return _print_counts(recovery.counts, options.existing, is_dry_run)

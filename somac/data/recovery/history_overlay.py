@@ -67,9 +67,6 @@ class HistoryOverlay:
             trio.run(upkeep.adopt_log)
         spread = {target.name for target in node.targets if target.is_spread}
         for table in filter(attrgetter("history"), tables):
-            if not node.reads_history:
-                self._warn("the node's version of Soma cannot read history: upgrade it to use that")
-                return
             if table.name in spread:
                 self._warn(f"{table.name}: this node may lack the history of other nodes' shards")
             self._overlay(table)

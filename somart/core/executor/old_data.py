@@ -29,10 +29,11 @@ class UnconfirmedData(SomaError):
     def __init__(self, edition: str | None) -> None:
         writer = f"of edition {edition}" if edition else "without an edition"
         super().__init__(
-            f"the stored data was written by a program {writer}, whose code may mean something else"
-            " now. Upgrade the program with `soma fix` of Soma 0.8.0 (see `soma explain upgrading`),"
-            f' and confirm that with `edition = "{EDITION}"` under [package] in soma.toml; the line'
-            " can go after one start. Nothing was changed; in development, --fresh archives the data"
+            f"the stored data was written by a program {writer}, whose code may mean something"
+            " else now. Upgrade the program with `soma fix` of Soma 0.8.0, and confirm that with"
+            f' `edition = "{EDITION}"` under [package] in soma.toml, which can go after one start'
+            " (see `soma explain upgrading`). Nothing was changed; in development, --fresh archives"
+            " the stored data"
         )
 
 

@@ -119,7 +119,7 @@ class Constraints:
                 test = partial(self._violation, slot.table, part)
                 yield test, keys if part.is_per_row else any_key
         for info in self._cell.cell.soma_invariants.values():
-            # An invariant that has effects, or that Soma 0.2 has compiled, is not among `rules`.
+            # An invariant that has effects is not among `rules`.
             # It can only be run as it is for a write.
             if slot.name in info.slots and info.source not in slot.excuses:
                 yield partial(_rejection, slot), keys if "_key" in info.source else any_key

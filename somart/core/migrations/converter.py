@@ -182,12 +182,9 @@ class Converter:
 
         It may keep the violations of `sources`, which by default is the row that it converts.
         """
-        inputs = step.inputs
-        if not inputs and step.keyed:  # Soma 0.2.0 generated no `inputs` for the key.
-            inputs = (("", "Any"),)
         try:
             args = []
-            for slot, declared in ((step.source, step.old), *inputs):
+            for slot, declared in ((step.source, step.old), *step.inputs):
                 if slot:
                     args.append(self.types.read_row(rows.get(slot), slot, declared, step.new))
                 else:  # An input without a slot is the key.

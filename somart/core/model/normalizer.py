@@ -54,20 +54,20 @@ class Normalizer:
             widen = Decimal if name == "Decimal" else int_to_float
             return lambda value: widen(value) if type(value) is int else value
         items = _collection(self.of(declared.item)) if name in ("List", "Map") else unchanged
-        if name == "Map" and types.has.typed_keys and declared.key.name in types.sums:
+        if name == "Map" and declared.key.name in types.sums:
             return _with_variant_keys(types.sums[declared.key.name], items)
         return items
 
     def _record(self, record: StoredRecord, defaults: Mapping[str, Value]) -> Convert:
         every = {one.name: self.of(one.declared) for one in record.fields}
         fields = [(name, convert) for name, convert in every.items() if convert is not unchanged]
-        names, is_plain = every.keys(), self._types.has.plain_records
-        if is_plain and not record.partial:
+        names = every.keys()
+        if not record.partial:
             nullable = (f for f in record.fields if f.declared.optional or f.type == "Any")
             defaults = {**{f.name: None for f in nullable if not f.default}, **defaults}
 
         def with_declared_fields(value: dict[str, Value]) -> dict[str, Value]:
-            undeclared = value.keys() - names if is_plain else ()
+            undeclared = value.keys() - names
             # A field that an earlier program had may be left as `()`.
             if stale := [key for key in undeclared if key == RECORD_MARK or value[key] is None]:
                 value = {key: item for key, item in value.items() if key not in stale}

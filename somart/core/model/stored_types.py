@@ -8,7 +8,6 @@ from dataclasses import field
 from functools import cache
 from typing import NamedTuple
 
-from ..base.editions import LATEST, Behaviours, behaviours_of
 from ..base.lazy_dataclass import Frozen
 from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
 
@@ -17,10 +16,12 @@ _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
 _CONSTRAINT = re.compile(rf"(\w+)(?:\(({_STRING}|[^)]*)\))?")
 _CLOSERS = {"<": ">", "(": ")"}
 
+EDITION = "2028"
+"""The edition of the language, with which a schema is stored. Older data may have another."""
 NEWEST_FIELDS = "#newest"
 """The key, in the table of added fields, of the list of those that the newest version has."""
 RECORD_MARK = "_type"
-"""The key that names the type of a record written as `Order { … }`, before edition 2028."""
+"""The key with which rows from before edition 2028 name the type of a record."""
 REMOVED = "#removed"
 """Ends the stored name of a removed state in a step, if a renamed state is now called so."""
 IN_VALUES = "#values"
@@ -188,7 +189,12 @@ NO_OPTIONS = WireOptions()
 
 
 class StoredTypes(Frozen):
-    """The types that a program declares, by name. See `ProgramSpec` and `StorageFacts`."""
+    """The types that a program declares, by name. See `ProgramSpec` and `StorageFacts`.
+
+    A running program's are `strict`. Those of a stored schema are not if its program had an older
+    edition: keys and values were stored unconverted, and an untyped slot parsed Strings of JSON.
+    The `unchecked_sums` of such a schema were only documentation.
+    """
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
     sums: Mapping[str, StoredSum] = field(default_factory=dict)
@@ -216,14 +222,9 @@ class StoredTypes(Frozen):
         """Return the wire options of a type, or of a variant that is named as `Type.Variant`."""
         return (self.wire or {}).get(name, NO_OPTIONS)
 
-    @property
-    def has(self) -> Behaviours:
-        """The behaviours that concern types, which stored schemas record as the flag `strict`."""
-        return behaviours_of(LATEST if self.strict else None)
-
     def keeps_strings(self, row: TypeName) -> bool:
         """Return whether a row of a type is read unchanged if it is a String that contains JSON."""
-        return row.name == "String" or (row.name == "Any" and self.has.exact_strings)
+        return row.name == "String" or (row.name == "Any" and self.strict)
 
     def parts(self, name: str) -> tuple[StoredRecord, ...]:
         """Return the record or the variants that a name declares."""
@@ -267,13 +268,7 @@ class StoredTypes(Frozen):
     def checks_keys(self, key: TypeName) -> bool:
         """Return whether a Map with this key type rejects some Strings as keys."""
         is_typed = key.name in ("Int", "BigInt", *self.formats) or self.is_enum(key.name)
-        return bool(key.constraints) or (self.has.typed_keys and is_typed)
-
-    def prints_payloads(self, name: str) -> bool:
-        """Return whether a sum type's variants are sent as they print, such as `"Circle(1.0)"`."""
-        return not self.has.exact_formats and all(
-            one.wire is None for one in self.sums[name].variants
-        )
+        return bool(key.constraints) or (self.strict and is_typed)
 
     def is_translated(self, declared: TypeName, reads: bool = True) -> bool:
         """Return whether a type involves a former name or, for `reads`, a default."""
@@ -293,6 +288,7 @@ class StoredTypes(Frozen):
         return any(
             self.is_enum(one.name)
             or (self.decimals and one.name == "Decimal")
-            or (self.has.enforced_types and (one.name == "Float" or one.name in self.records))
+            or one.name == "Float"
+            or one.name in self.records
             for one in self.reachable(declared)
         )

@@ -56,8 +56,7 @@ class WireForm:
             (name, variant.name): self._wire_name(name, variant)
             for name, declared in types.sums.items()
             for variant in declared.variants
-            if not types.prints_payloads(name)
-            and (variant.fields or variant.wire_name != variant.name or types.options(name).tag)
+            if variant.fields or variant.wire_name != variant.name or types.options(name).tag
         }
         self._payloads = {
             (name, variant.name): self._record_layout(f"{name}.{variant.name}", variant)

@@ -24,6 +24,7 @@ from ..base.thread_stacks import recursion_limit
 from ..base.worker_threads import Work, in_thread
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
+from ..executor.old_data import check_directory
 from ..http.auth.secrets import MissingSecret
 from ..http.messages.limits import DEFAULT_LIMITS
 from ..http.servers.application import STARTING, SiteOptions, served_cell
@@ -34,7 +35,6 @@ from ..operations.site import Site, dashboard_warning
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
-from ..executor.old_data import check_directory
 from ..schema.check import SchemaMismatch
 from ..schema.start import check_schema
 from ..storage.interface import AnyStore

@@ -139,7 +139,7 @@ class BackgroundWork:
             from ..schema.validation import Validation
 
             validation = Validation(self._app, self._log)
-        await self.hook.run(tasks)
+        await self.hook.settle()
         await tasks.start(self.deploy.watch)  # a version that cannot start must not complete
         if validation:
             tasks.start_soon(validation.run)

@@ -62,10 +62,10 @@ class _Stored(NamedTuple):
 class SchemaMismatch(SomaError):
     """The program would lose or misread stored data, and must not start."""
 
-    def __init__(self, findings: list[Finding]) -> None:
+    def __init__(self, findings: list[Finding], has_schema: bool = True) -> None:
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh archives the stored data"
-        if any(finding.difference.has_generated_migration for finding in findings):
+        if has_schema and any(finding.difference.has_generated_migration for finding in findings):
             lines += (
                 "\n`soma migrate --write` writes the missing migrations; if it finds none, as after"
                 " `git revert`, pass it the data directory or the database's URL, as in"
@@ -124,8 +124,8 @@ class SchemaCheck:
         self.deploys = DeployTable(app.schema_tables[0])
 
     @cached_property
-    def versions(self) -> OtherVersions | None:
-        """The part of a program with an edition that deals with its other versions."""
+    def versions(self) -> OtherVersions:
+        """The part of the app that deals with the program's other versions."""
         from .other_versions import OtherVersions
 
         return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self.schema)
@@ -133,7 +133,7 @@ class SchemaCheck:
     def watch_other_versions(self) -> None:
         """Make transactions respect the other versions, if any has written or may write."""
         app, versions = self._app, self.versions
-        if versions is not None and self._tables and not app.loop.attached(type(versions)):
+        if self._tables and not app.loop.attached(type(versions)):
             is_replicated = app.engine.has_remote_tables or self.schema.scales
             if is_replicated or versions.fields.may_exist(app.engine.hints()):
                 app.loop.attach(versions)
@@ -256,10 +256,8 @@ class SchemaCheck:
             return
         from .survey import abandoned_rows
 
-        found = abandoned_rows(folder, self.schema)
-        if found:
-            raise SchemaMismatch(found)
-        self._warn(list(map(str, found)))
+        if findings := abandoned_rows(folder, self.schema):
+            raise SchemaMismatch(findings)
 
     def repeat_warnings(self) -> None:
         """Log the warnings of the last start, for a caller that does not wait for `run`."""
@@ -290,8 +288,8 @@ class SchemaCheck:
                 await run_offline(app, self._log, gate=hook.before_migration if hook else None)
         for lifetimes in (Lifetimes(app, table) for table in self._tables):
             has_work = partial(self.transact, partial(lifetimes.next_table, self.schema))
-            if hook and hook.is_awaited and await has_work() and not await hook.settle():
-                return
+            if hook and hook.is_awaited and await has_work():
+                await hook.settle()
             while await self.transact(partial(lifetimes.step, self.schema)):
                 await checkpoint()
 
@@ -331,12 +329,12 @@ class SchemaCheck:
             deploy = deploy._replace(accepted=before.accepted)
 
         def store() -> None:
-            if self.versions is not None and before.accepted:
+            if before.accepted:
                 has_run, completed = self._digest in before.accepted, stored.completed
                 self.versions.fields.record(
                     CURRENT.get(), before, has_run, completed or before.schemas[0]
                 )
-            if self.versions is not None and deploy.is_open:
+            if deploy.is_open:
                 self.versions.repeat_announcement(stored.schemas[deploy.versions[0]])
             self._store(stored, verdicts)
             if self.is_shared:
@@ -408,9 +406,8 @@ class SchemaCheck:
     def _fence(self, stored: _Stored, completing: str) -> None:
         """Hold all nodes to the schema of the `completing` version, or else of the first."""
         deploy = stored.deploy
-        if self.versions is not None:
-            is_rollback = not completing or self._digest in deploy.accepted
-            self.versions.announce(stored.schemas[completing or deploy.versions[0]], is_rollback)
+        is_rollback = not completing or self._digest in deploy.accepted
+        self.versions.announce(stored.schemas[completing or deploy.versions[0]], is_rollback)
         mark = (stored.digests[0] or "").removesuffix(_UNSETTLED)
         self.deploys.store(CURRENT.get(), deploy._replace(completing=completing, mark=mark))
 
@@ -481,5 +478,5 @@ class SchemaCheck:
             completed = stored.completed if is_shared(table) else None
             verdicts.append((record, await judge.verdict(judged, self._digest, scope, completed)))
         if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
-            raise SchemaMismatch(fatal)
+            raise SchemaMismatch(fatal, has_schema=any(stored.records))
         return verdicts

@@ -65,7 +65,7 @@ def delayed_writes(new: Schema, old: Schema) -> list[Difference]:
 def can_delay_writes(schema: Schema) -> bool:
     """Return whether the nodes of a program know on every backend when its deploy is complete."""
     levels = {scale.consistency for scale in schema.scales.values()}
-    return schema.has.migrations and (not levels or STRONG in levels)
+    return schema.was_enforced and (not levels or STRONG in levels)
 
 
 def needs_downtime(old: Schema, new: Schema) -> bool:

@@ -94,7 +94,7 @@ def _of_table(
         changes = TypeChanges(old.types, new.types)
         yield from _of_slot(changes, name, before, after)
         yield from _of_lifetime(old, name, after)
-        if not old.types.has.enforced_types:
+        if new.types.strict and not old.types.strict:
             yield from _of_unchecked_rows(changes, old, name, after)
         # Otherwise the fence of the cell keeps the program from abandoning the migration.
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
@@ -178,13 +178,12 @@ def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
 def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> Iterator[Difference]:
     old, new = (parse_type(one.constrained or one.type) for one in (before, after))
     whole = retyped("", old, new)
-    old_row = f"Old{old.row.name}" if old.row == new.row and not old.row.args else str(old.row)
-    row_migration = conversion_line(after.name, old_row)
+    row_migration = conversion_line(after.name, changes.stored_row_type(old.row, new.row))
     advice = f"convert the rows by `{row_migration}`"
     key_migration = ""
     copy = "give the new type to a slot with another name, and copy the rows"
     if "List" not in (old.name, new.name):
-        key = f"{after.name}(key: {'List' if old.key.args else old.key})"
+        key = f"{after.name}(key: {changes.stored_key_type(old.key)})"
         key_migration = f"migrate N {{ convert keys {key} {{ … }} }}"
         copy = f"convert the keys by `{key_migration}`"
     if _layout(old) != _layout(new) and not changes.checks_keys(old, new):
@@ -244,7 +243,7 @@ def _of_unchecked_rows(
         parse_type(after.constrained or after.type).row,
     )
     has_sums = any(one.name in old.types.sums for one in old.types.reachable(was))
-    if "Any" in (was.name, row.name) or (old.has.checked_writes and not has_sums):
+    if "Any" in (was.name, row.name) or (old.was_enforced and not has_sums):
         return
 
     def affects(key: Key, value: Value) -> bool:

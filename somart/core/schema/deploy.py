@@ -187,9 +187,8 @@ class Deploy:
         self._must_rewrite |= self._link.is_open
 
     def _load(self, protected: list[str]) -> dict[str, Schema]:
-        if self.check.versions is not None:
-            self.check.versions.protected = protected
-            self.check.versions.load(CURRENT.get())
+        self.check.versions.protected = protected
+        self.check.versions.load(CURRENT.get())
         return self.check.deploys.schemas(CURRENT.get(), protected)
 
     async def _blocking_migration(self) -> str:

@@ -87,9 +87,12 @@ class Difference(Frozen):
 
     @property
     def has_generated_migration(self) -> bool:
-        """Whether `soma migrate --write` writes that migration. Runs are converted by hand."""
+        """Whether `soma migrate --write` writes that migration.
+
+        It converts no runs, and it does not see rows that were stored against their declared type.
+        """
         moves_runs = self.advised.startswith(f"{_MIGRATION} convert workflow")
-        return bool(self.migration) and not moves_runs
+        return bool(self.migration) and not (moves_runs or self.is_legacy)
 
     @property
     def remedy(self) -> str:

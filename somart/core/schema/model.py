@@ -5,14 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import field, fields, replace
-from functools import partial
 from hashlib import sha256
-from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..backends.placement import database_scale, outboxes_beside
 from ..base import limits
-from ..base.editions import Behaviours, behaviours_of
 from ..base.lazy_dataclass import Frozen
 from ..errors import SomaError
 from ..executor.schema_tables import DIGEST as DIGEST
@@ -22,7 +19,7 @@ from ..executor.schema_tables import MACHINE as MACHINE
 from ..executor.schema_tables import SLOT as SLOT
 from ..model.migration_spec import ConversionSpec
 from ..model.slot_properties import lifetime_of, rules_of
-from ..model.stored_types import IN_VALUES, StoredTypes, without_constraints
+from ..model.stored_types import EDITION, IN_VALUES, StoredTypes, without_constraints
 from ..model.workflow_spec import WorkflowSpec, in_steps, is_generated, step_at
 from ..txn.machines.entity_state_machine import timed_states, timeouts_of
 from .access import Access, access_of
@@ -35,7 +32,7 @@ _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_su
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
 _OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form", "not_secret"}
 _OMITTED |= {"accepts_edit", "equivalents"}
-"""Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
+"""Members that are written only if they are set, which a program's stored digest relies on."""
 _NOT_STORED = {"converted_records", "rekeyed_runs"}
 """Members that matter only in the schema of the program that reads the data."""
 
@@ -232,9 +229,17 @@ class Schema(Frozen):
     rekeyed_runs: Mapping[str, SlotMigration] = field(default_factory=dict, compare=False)
 
     @property
-    def has(self) -> Behaviours:
-        """The behaviours of the program's edition."""
-        return behaviours_of(self.edition)
+    def is_of_older_edition(self) -> bool:
+        """Whether its program predates the one meaning of the language."""
+        return self.edition != EDITION
+
+    @property
+    def was_enforced(self) -> bool:
+        """Whether its program checked the rows that it wrote, and obeyed schemas and fences.
+
+        A program without an edition did neither.
+        """
+        return self.edition is not None
 
     def is_on_disk(self, name: str) -> bool | None:
         """Return whether a node without PostgreSQL keeps a table, if that was recorded."""
@@ -296,7 +301,7 @@ def schema_of(spec: ProgramSpec) -> Schema:
         spec.types,
         handlers,
         paths,
-        "2028",
+        EDITION,
         scales,
         last,
         steps,
@@ -435,8 +440,6 @@ def to_json(value: object) -> str:
 
 
 def _members(value: object) -> dict[str, object]:
-    if isinstance(value, StoredStep) and not value.is_described:  # a build of 0.4 keeps its digest
-        return dict(takewhile(lambda member: member[0] != "arguments", vars(value).items()))
     return {
         name: member
         for name, member in vars(value).items()
@@ -451,12 +454,6 @@ def digest_of(schema: Schema) -> str:
     return sha256(to_json(stored).encode()).hexdigest()[:16]
 
 
-def released_digest_of(schema: Schema) -> str:
-    """Return the digest that version 0.2.0 gives the same program."""
-    plain = partial(replace, ttl=None, expires_existing=False, constraints=())
-    return digest_of(replace(schema, tables={k: plain(one) for k, one in schema.tables.items()}))
-
-
 class SchemaRecord(Frozen):
     """What is known about the shape of the stored data.
 
@@ -469,18 +466,6 @@ class SchemaRecord(Frozen):
     schemas: tuple[Schema, ...] = ()
     accepted: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-
-    def recognizing(self, schema: Schema) -> SchemaRecord:
-        """Return a record of version 0.2.0 in which a program also has its current digest."""
-        if not self.schemas or self.schemas[0].rules is not None:
-            return self
-        old, new = released_digest_of(schema), digest_of(schema)
-        accepted = []
-        for digest in self.accepted:
-            accepted.append(digest)
-            if digest == old and old != new:
-                accepted.append(new)
-        return replace(self, accepted=tuple(accepted))
 
     def followed_by(
         self, schema: Schema, digest: str, unsettled: list[Collection[str]], warnings: list[str]

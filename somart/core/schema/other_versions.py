@@ -100,7 +100,7 @@ class OtherVersions(LoopExtension):
     def repeat_announcement(self, default: Schema) -> None:
         """Have all nodes learn of this version before their next write, without restricting any.
 
-        They must keep the fields that it adds. Soma 0.3 does so after what it takes for a rollback.
+        They must keep the fields that it adds.
         """
         entry = CURRENT.get().get(self._app.schema_tables[0], _ANNOUNCEMENT)
         self.announce(decode_record(entry.value[0]).schemas[0] if entry else default, True)

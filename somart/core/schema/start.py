@@ -37,8 +37,8 @@ async def check_schema(
 ) -> Deploy:
     """Start the check in `nursery`, and return when the program may serve.
 
-    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program with an
-    edition waits for that. A mismatch is raised as SchemaMismatch in the nursery.
+    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program waits
+    for that. SchemaMismatch and UnconfirmedData are raised in the nursery.
     """
     import trio
 

@@ -48,7 +48,7 @@ class StartHook:
         self._name = (self._cell and start_hook(self._cell.soma_handlers)) or ""
         self.succeeded = trio.Event()
         """Set once the hook has run to its end, or if there is none."""
-        self._has_ended = self._may_migrate = not self._name
+        self._may_migrate = not self._name
         self._lock = trio.Lock()
         if not self._name:
             self.succeeded.set()
@@ -58,15 +58,10 @@ class StartHook:
         """Whether this process calls the hook, and that has not succeeded so far."""
         return self._is_called and not self.succeeded.is_set()
 
-    async def run(self, tasks: trio.Nursery) -> None:
-        """Call the hook, unless that has been done. The node is not ready until it succeeds."""
-        await self.settle()
-
-    async def settle(self) -> bool:
-        """Call the hook until no outage ends it, and return whether it has succeeded."""
+    async def settle(self) -> None:
+        """Call the hook until it succeeds, unless it has. The node is not ready before."""
         if not await self._attempt():
             await self._retry()
-        return self.succeeded.is_set()
 
     async def before_migration(self) -> None:
         """Return once the hook has succeeded: on the stored data, or else on a migrated copy."""
@@ -76,8 +71,6 @@ class StartHook:
                 await self._without_migration(self.settle)
             finally:
                 self._app.doubles = None
-        if self._has_ended and not self.succeeded.is_set():  # older editions only log a failure
-            raise StartHookFailed(f"init: {self._name} failed; {_NOT_MIGRATED}")
         if not self._may_migrate:
             await self._try_on_copy()
 
@@ -142,16 +135,16 @@ class StartHook:
 
     async def _retry(self) -> None:
         with self._busy():
-            while not self._has_ended:
+            while not self.succeeded.is_set():
                 await trio.sleep(RETRY_SECONDS)
                 await self._attempt()
         for wake in self._app.operator_actions.on_change:  # the node may take jobs now
             wake()
 
     async def _attempt(self) -> bool:
-        """Call the hook if it has not ended, and return whether it has now."""
+        """Call the hook unless it has succeeded, and return whether it has now."""
         async with self._lock:  # a slow check of the schema goes on beside the start
-            if self._has_ended:
+            if self.succeeded.is_set():
                 return True
             try:
                 with self._busy():
@@ -159,11 +152,11 @@ class StartHook:
                 if self._has_batches:
                     await self._transact(BeforeInit(self._app).forget)
             except SomaError as error:
-                self._has_ended = self._report(error)
-                return self._has_ended
+                self._report(error)
+                return False
             self._app.start_failure = ""
             self._log(f"init: {self._name} executed")
-            self._has_ended = self._may_migrate = True
+            self._may_migrate = True
             self.succeeded.set()
             return True
 
@@ -179,23 +172,19 @@ class StartHook:
         assert self._cell is not None
         await app.invoke(self._cell.soma_name, self._name, [], caller=SYSTEM)
 
-    def _report(self, error: SomaError) -> bool:
-        """Log a failure, and return whether it is final."""
+    def _report(self, error: SomaError) -> None:
+        """Log an outage, after which the hook is retried. Raise any other failure."""
         if isinstance(error, StartHookFailed):
             raise error
-        app, message, is_outage = self._app, self._failure(error), error.kind in _OUTAGES
-        trace = [] if is_outage else self._trace(error)
-        if not is_outage:
+        app, message = self._app, self._failure(error)
+        if error.kind not in _OUTAGES:
             report_failure(error, app.spec.source_map, f"`on {self._name}`")
-        # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
-        if error.is_violation or not is_outage:
-            raise StartHookFailed("\n".join([message, *trace])) from None
-        if not (is_outage and app.start_failure):
-            self._log(f"error: {message}; {'retrying' if is_outage else 'not ready'}")
-        for line in trace:
-            self._log(line)
+            raise StartHookFailed("\n".join([message, *self._trace(error)])) from None
+        if error.is_violation:  # proofs rely on the writes of a hook that ran to its end
+            raise StartHookFailed(message) from None
+        if not app.start_failure:
+            self._log(f"error: {message}; retrying")
         app.start_failure = f"`{self._name}` failed; see the log"
-        return not is_outage
 
     def _failure(self, error: SomaError) -> str:
         return f"init: {self._name} failed: {printable(str(error))}"

@@ -194,7 +194,7 @@ class TypeChanges:
         after = {one.stored: one for one in new.fields}
         added = [one for one in new.fields if one.stored not in before]
         # A new field may be a removed one under another name.
-        can_drop = not added
+        can_drop = self._new.strict and not added
         yield from _swaps("field", old.fields, new.fields)
         for was in old.fields:
             value = row if row is EVERY_VALUE else row.get(was.stored)
@@ -301,6 +301,18 @@ class TypeChanges:
         if wanted.name in self._new.sums:
             return any(one.stored == key for one in self._new.sums[wanted.name].variants)
         return self.fits(TypeName("Map", (wanted, ANY)), {key: None})
+
+    def stored_row_type(self, old: TypeName, new: TypeName) -> str:
+        """Return the type as which a conversion reads the rows of a slot whose type was `old`."""
+        if _kind(self._old, old) == ANY.name:
+            return ANY.name
+        return f"Old{old.name}" if old == new and not old.args else str(old)
+
+    def stored_key_type(self, old: TypeName) -> str:
+        """Return the type as which a conversion can read every key of a slot with `old` keys."""
+        if old.args:
+            return "List"
+        return str(old) if self._old.strict else "String"  # any String was stored as a key
 
     def checks_keys(self, old: TypeName, new: TypeName) -> bool:
         """Return whether `of_keys` judges the keys of a slot that had the type `old`."""

@@ -29,7 +29,9 @@ class UncheckedData:
         self._schema = schema
         self._survey = Survey(app)
 
-    async def record(self, table: TableHandle, stored: str | None, fallback: str | None) -> SchemaRecord:
+    async def record(
+        self, table: TableHandle, stored: str | None, fallback: str | None
+    ) -> SchemaRecord:
         """Return what describes the data of a schema table. Raises UnconfirmedData.
 
         Without a `stored` record and without unchecked rows, the `fallback` applies.

@@ -46,9 +46,7 @@ class UnknownFields:
         Those that the last `completed` version lacks belong to a withdrawn one, and are kept too.
         """
         table, previous = self._table, next(iter(before.schemas), None)
-        if table is None or not (
-            previous and previous.has.checked_writes and previous.types.records
-        ):
+        if table is None or not (previous and previous.was_enforced and previous.types.records):
             return
         for name in sorted(self._known - previous.stored_fields()):
             transaction.write(table, name, TableEntry(True))

@@ -33,8 +33,8 @@ class Leftovers:
     def include(self, difference: Difference) -> bool:
         """Return whether a difference between `old` and a new program concerns only leftovers."""
         completed = self._completed
-        if not completed.has.enforced_schema or difference.harm == EXPIRES:
-            return False  # without an edition, it has also started after losing data by mistake
+        if not completed.was_enforced or difference.harm == EXPIRES:
+            return False  # it has also started after losing data by mistake
         return difference.table not in completed.tables or _identity(difference) in self._ignored
 
 

@@ -112,8 +112,9 @@ class ProgramSpec:
             for name, own in self.records.items()
         }
         sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}
-        settings = self.decimals, facts.formats, True, ()
-        return StoredTypes(records, sums, *settings, facts.wire_options)
+        return StoredTypes(
+            records, sums, self.decimals, facts.formats, strict=True, wire=facts.wire_options
+        )
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:
         facts, found = self.storage, []

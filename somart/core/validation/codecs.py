@@ -29,7 +29,7 @@ from .declared_types import WITHIN, RecordType, Type
 from .form_tests import install_form_test
 from .mismatch import TypeMismatch
 from .patches import NestedPatch, Plan, whole_record
-from .results import checked_result, is_response, with_body
+from .results import checked_result
 from .sum_types import SumType
 from .tagged_unions import TaggedUnion
 from .violations import Tolerance, Violation, admitted, is_suspect, unchanged_from
@@ -54,7 +54,6 @@ class Codecs:
     def __init__(self, types: StoredTypes) -> None:
         self.types = types
         self.to_wire = WireForm(types, loaded)
-        self.normalizer = Normalizer(types)
         self.declared: dict[str, RecordType | SumType] = {}
         self.attach(None)
         self._by_text: dict[str, Type] = {}
@@ -93,16 +92,13 @@ class Codecs:
             payloads = {
                 variant.name: RecordType(
                     variant.name,
-                    types.has.plain_records,
                     options=types.options(f"{name}.{variant.name}"),
                 )
                 for variant in stored.variants
             }
             options = types.options(name)
             codec = TaggedUnion if options.tag else SumType
-            self.declared[name] = codec(
-                name, stored, payloads, types.prints_payloads(name), options
-            )
+            self.declared[name] = codec(name, stored, payloads, options)
             found += [(payloads[one.name], one) for one in stored.variants]
         return found
 
@@ -112,9 +108,8 @@ class Codecs:
         for name, stored in types.records.items():
             options = types.options(name)
             codec = t.FileType if options.is_file else RecordType
-            record = codec(name, types.has.plain_records, stored.partial, options)
+            record = codec(name, stored.partial, options)
             self.declared[name] = record
-            record.marks = () if types.has.plain_records else types.records
             record.has_extended_form = has_extended_forms
             record.is_added = partial(self._is_added, stored.stored)
             found.append((record, stored))
@@ -154,12 +149,12 @@ class Codecs:
             return t.MapType(str(declared), self._build(declared.item), key)
         if scalar := types.scalar(declared):
             codec = t.FormattedType if scalar.format else _BY_REPRESENTATION[scalar.representation]
-            return codec(name, types.has.enforced_types)
+            return codec(name)
         return self.declared.get(name) or Type(str(declared))
 
     @cached_property
     def with_decimals(self) -> Codecs:
-        """The codecs for files, in which `Decimal` has never been documentation."""
+        """The codecs for input, whose type may name `Decimal` although the program does not."""
         return self if self.types.decimals else Codecs(replace(self.types, decimals=True))
 
     @cached_property
@@ -222,12 +217,11 @@ class Codecs:
         raise type_error(f"`_id`: expected {declared}, got {excerpt(stored)}")
 
     def typed(self, value: Value, declared: str, what: str) -> Value:
-        """Return an argument or a variable's value in its declared type.
-
-        Raises SomaError for another value, if types are strict or this one has constraints.
-        """
+        """Return an argument or a variable's value in its declared type. Raises SomaError."""
         if (convert := self._conversions.get(declared)) is None:
-            convert = self._conversions[declared] = self._conversion(declared)
+            convert = self._conversions[declared] = partial(
+                self.of(declared).convert, direction=WITHIN
+            )
         try:
             return convert(value)
         except TypeMismatch:
@@ -262,14 +256,6 @@ class Codecs:
         records = (one for one in self.declared.values() if isinstance(one, RecordType))
         return Normalizer(self.types, {one.name: one.defaults for one in records})
 
-    def _conversion(self, declared: str) -> Convert:
-        parsed = parse_type(declared)
-        if self.types.has.enforced_types or any(
-            one.constraints for one in self.types.reachable(parsed)
-        ):
-            return partial(self.of(declared).convert, direction=WITHIN)
-        return self._lenient.of(parsed)
-
     def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
         """Return the arguments of a job or a test's call, each as `typed` does."""
         named = zip(args, info.types, info.params, strict=False)
@@ -277,12 +263,8 @@ class Codecs:
         return [*found, *args[len(found) :]]
 
     def returned(self, value: Value, declared: str, handler: str) -> Value:
-        """Return a handler's result in its declared type. Raises SomaError if types are strict."""
-        if self.types.has.enforced_types:
-            return checked_result(self.of(declared), handler, value, t.RESULT)
-        is_error = type(value) is dict and "error" in value
-        normalizer = self.normalizer if is_error or is_response(value) else self._lenient
-        return with_body(value, normalizer.of(parse_type(declared)))
+        """Return a handler's result in its declared type. Raises SomaError."""
+        return checked_result(self.of(declared), handler, value, t.RESULT)
 
 
 def _kept_in(slot: Slot, key: Value, kind: Type) -> Tolerance:

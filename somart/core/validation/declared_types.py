@@ -68,10 +68,7 @@ _LONGEST_FORMATTED = 40
 
 
 class Type:
-    """The base class of codecs, which itself accepts any value.
-
-    If it is `strict`, a JSON string is never a number, nor a number a String.
-    """
+    """The base class of codecs, which itself accepts any value."""
 
     optional = True
     """Whether a value may be omitted, in which case it is `()`."""
@@ -82,9 +79,8 @@ class Type:
     exact: type | None = None
     """The Python type whose values `convert` returns unchanged."""
 
-    def __init__(self, name: str = "Any", strict: bool = False) -> None:
+    def __init__(self, name: str = "Any") -> None:
         self.name = name
-        self.strict = strict
 
     @property
     def base(self) -> Type:
@@ -147,9 +143,6 @@ class StringType(Type):
             return value
         if is_markup(value):  # as input, it is the argument of a Python handler
             return plain(value) if direction in INPUT else value
-        if type(value) in (int, float) and direction in INPUT and not self.strict:
-            spend(10 if type(value) is float else 1 + value.bit_length() // 16)
-            return text(value)  # lossless, and many clients send ids as numbers
         raise self._mismatch(value)
 
 
@@ -195,8 +188,6 @@ class IntType(Type):
             and abs(value) <= _EXACT
         ):
             return int(value)
-        if direction in INPUT and type(value) is str and not self.strict:
-            return self.read(value)
         raise self._mismatch(value)
 
     def read(self, word: str) -> Value:
@@ -219,11 +210,9 @@ class FloatType(Type):
                 raise self._mismatch(value, "a finite Float")
             return value
         if type(value) is int and direction not in INPUT:
-            return int_to_float(value) if self.strict else value
+            return int_to_float(value)
         if type(value) is int and int_to_float(value) == value:
             return float(value)
-        if direction in INPUT and type(value) is str and not self.strict:
-            return self.read(value)
         raise self._mismatch(value)
 
     def read(self, word: str) -> Value:
@@ -293,8 +282,7 @@ class BytesType(Type):
             return loaded(value)
         if direction not in INPUT:
             raise self._mismatch(value)
-        content = value if self.strict else _file_content(value)
-        found = bytes_of(content) if type(content) is str else content
+        found = bytes_of(value) if type(value) is str else value
         if type(found) is not bytes:
             raise self._mismatch(value, f"{self.name} (in base64)")
         return found
@@ -365,8 +353,7 @@ class ListType(Type):
             return None
         if not is_string(self.item):
             return array
-        kinds = {str, type(None), *(() if self.item.base.strict else (int, float))}
-        return array if kinds.issuperset(map(type, array)) else None
+        return array if {str, type(None)}.issuperset(map(type, array)) else None
 
 
 class MapType(Type):
@@ -408,23 +395,19 @@ class RecordType(Type):
     """A Map with exactly these fields. Those of a `partial` one may be absent.
 
     `is_added` tests for a field of a newer version, which a row keeps when it is written back.
-    `marks` are the values of `_type` that input may have.
     """
 
     optional = False
     plain = False
 
-    def __init__(
-        self, name: str, strict: bool, partial: bool = False, options: WireOptions = NO_OPTIONS
-    ) -> None:
-        super().__init__(name, strict)
+    def __init__(self, name: str, partial: bool = False, options: WireOptions = NO_OPTIONS) -> None:
+        super().__init__(name)
         self.options = options
         self._translates = bool(options.names) or options.ignores_unknown
         self.partial = partial
         self.fields: dict[str, Type] = {}
         self.defaults: dict[str, Value] = {}
         self.wire_defaults: dict[str, Value] = {}
-        self.marks: Container[str] = ()
         self.has_extended_form = False
         """Whether its `Form` has the members for `bind_form` and `error_code`."""
         self.is_added: Callable[[str], bool] = lambda _field: False
@@ -454,8 +437,6 @@ class RecordType(Type):
     def definition(self) -> Schema:
         """Return the definition that `schema` refers to. Its defaults may contain variants."""
         fields = {self.wire_name(name): self.field_schema(name) for name in self.fields}
-        if self.marks:
-            fields.setdefault(RECORD_MARK, {"type": "string", "const": self.name})
         return {
             "type": "object",
             "properties": fields,
@@ -520,7 +501,7 @@ class RecordType(Type):
             if key not in value:
                 if self.needs(key):
                     problems.append(Problem(fields[key].name, NOTHING, (key,), REQUIRED))
-                elif key in self.defaults or ((rebuilds or self.strict) and not self.partial):
+                elif key in self.defaults or not self.partial:
                     found[key] = self.defaults.get(key)
             elif type(item := value[key]) is exact or (item is None and fields[key].optional):
                 found[key] = item
@@ -553,7 +534,7 @@ class RecordType(Type):
         problems = []
         for key in (key for key in value if key not in self.fields):
             tolerated = self.tolerates(key, value[key], direction)
-            if (key == RECORD_MARK and self.strict) or not tolerated:
+            if key == RECORD_MARK or not tolerated:
                 found.pop(key, None)
             if not tolerated and direction != RESULT:
                 problems.append(self.unknown_field(key, direction))
@@ -563,10 +544,8 @@ class RecordType(Type):
 
     def tolerates(self, key: str, item: Value, direction: Direction) -> bool:
         """Return whether an undeclared field is no error."""
-        if (
-            direction in INPUT
-        ):  # a client may echo the mark, which a spread takes from another record
-            return key == RECORD_MARK and type(item) is str and item in self.marks
+        if direction in INPUT:
+            return False
         return key == RECORD_MARK or (item is None if direction == STORED else self.is_added(key))
 
     def read(self, word: str) -> Value:

@@ -133,7 +133,7 @@ class ValidationError(InvalidInput):
 
 
 class ScalarBody(NamedTuple):
-    """A body that is neither an object nor an array, for a contract with `exact_json`."""
+    """A body that is neither an object nor an array, for a `strict` contract."""
 
     value: Value
     is_json: bool
@@ -153,8 +153,7 @@ class HandlerContract:
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.typed_params = list(zip(self.params, self.types, strict=True))
         self.strict = bool(declared)
-        self.exact_json = bool(self.strict)
-        """Whether a JSON body must have the shape that OpenAPI describes."""
+        """Whether input is validated. A JSON body must then have the shape in OpenAPI."""
         parts = (one for text in declared for one in codecs.types.reachable(parse_type(text)))
         self.has_decimals = any(isinstance(codecs.of(x.text).base, DecimalType) for x in parts)
         self.reading: Callable[[], AbstractContextManager[None]] = (
@@ -353,13 +352,13 @@ class _ArgumentBinder:
     def _is_route_body(self, name: str, kind: Type, body: dict[str, Any], source: str) -> bool:
         """Return whether the body is the value of a route's only parameter that needs one.
 
-        Released clients send all arguments by name. JSON is read in that way only if it names
+        Generated clients send all arguments by name. JSON is read in that way only if it names
         another parameter too, or if it is no value of this one.
         """
         if isinstance(body, Form):
             if source == UPLOAD and any(type(values[-1]) is dict for values in body.values()):
                 return False
-        elif self._contract.exact_json and not kind.plain and body.keys() == {name}:
+        elif self._contract.strict and not kind.plain and body.keys() == {name}:
             return is_valid(kind, body) or self._is_whole_argument(name, kind, body)
         return self._is_whole_argument(name, kind, body)
 
@@ -421,7 +420,7 @@ class _ArgumentBinder:
                 self._bind_form_field(name, kind, body)
             elif name in body:
                 self._bind_param(name, kind, _decode, body[name])
-        is_exact = self._contract.exact_json and not isinstance(body, Form)
+        is_exact = self._contract.strict and not isinstance(body, Form)
         known = dict(waiting) if is_exact else self._contract.params
         ignored = ignored_fields(body) if isinstance(body, Form) else ()
         if waiting:

@@ -11,7 +11,6 @@ from .declared_types import (
     IN,
     INPUT,
     OUT,
-    STORED,
     Direction,
     RecordType,
     Schema,
@@ -34,7 +33,7 @@ _LISTED = 20
 class SumType(Type):
     """A variant: its wire name, or `{name: fields}` if it has any.
 
-    `payloads` has a record for the fields of each variant. `printed` also admits `"Circle(1.0)"`.
+    `payloads` has a record for the fields of each variant.
     """
 
     optional = False
@@ -44,7 +43,6 @@ class SumType(Type):
         name: str,
         declared: StoredSum,
         payloads: Mapping[str, RecordType],
-        printed: bool,
         options: WireOptions,
     ) -> None:
         super().__init__(name)
@@ -56,8 +54,7 @@ class SumType(Type):
             v.wire_name: v for v in declared.variants if not (v is self.other and v.fields)
         }
         has_fields = any(variant.fields for variant in self.variants.values())
-        self.plain = not options.tag and (printed or not has_fields)
-        self._printed = printed
+        self.plain = not options.tag and not has_fields
         self._by_string = {word: Variant(name, v.name) for word, v in declared.by_string.items()}
         self._by_wire = {w: Variant(name, v.name) for w, v in self.variants.items() if not v.fields}
         shown = str if options.is_numeric else quote
@@ -81,8 +78,6 @@ class SumType(Type):
             if one.fields:
                 members = {"properties": {wire: self._payload_schema(one)}, "required": [wire]}
                 forms.append({"type": "object", **members, "additionalProperties": False})
-                if self._printed:
-                    forms.append({"type": "string", "pattern": f"^{wire}[ (]"})
         if self.other is not None:
             return {"anyOf": [*forms, {"type": self._names_schema(())["type"]}]}
         return {"oneOf": forms} if forms[1:] else forms[0]
@@ -123,11 +118,8 @@ class SumType(Type):
             return value.with_payload(record.convert(value.payload, direction))
         if direction in INPUT:
             return self._decoded(value, direction)
-        if kind is str:
-            if found := self._by_string.get(value):
-                return found
-            if self._printed and direction != STORED and (found := self._from_printed(value)):
-                return found
+        if kind is str and (found := self._by_string.get(value)):
+            return found
         raise mismatch(self._wanted, value, self._choice)
 
     def _decoded(self, value: Value, direction: Direction) -> Value:
@@ -142,8 +134,6 @@ class SumType(Type):
                 return self._from_json(value, self.other, direction)
             if name in self.payloads and name in self._by_string:  # as `"{status}"` prints it
                 return Variant(self.name, name)
-            if self._printed and (printed := self._from_printed(name)):
-                return printed
         raise mismatch(self._wanted, value, self._choice)
 
     def read(self, word: str) -> Value:

@@ -15,7 +15,6 @@ from typing import NamedTuple
 ARCHIVE = Path(__file__).with_name("data.tar.xz")
 POINT = "cell type P { x: Int }"
 PLAN = 'cell type Plan { variants { Free, Paid = "paid" } }'
-ALL_ROWS = "[s.len, s.keys, s.values]"
 MACHINE = "state order { initial: new  new -> paid  paid -> paid }"
 ADDRESSES = """
     cell type Geo { lat: Float, note: String? }

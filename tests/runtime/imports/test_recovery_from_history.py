@@ -6,11 +6,8 @@ import shlex
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-import msgspec
 import pytest
 
-from somac.cli.data_commands import recover_rows
-from somac.cli.data_commands.import_data import send_request
 from somac.data.recovery.recovery import Recovery
 from somart.core.base import limits
 from somart.core.errors import SomaError
@@ -349,17 +346,3 @@ def test_typed_keys_and_encrypted_values_come_back_without_a_second_life(tmp_pat
         lines = map(json.loads, (tmp_path / "night.json").read_text().splitlines()[1:-1])
         (expires,) = (line[5] for line in lines if line[3] == "sealed" and line[5])
         assert expires <= deleted_by + 7 * 86_400_000
-
-
-def test_an_older_node_recovers_from_the_backup_with_a_warning(tmp_path, monkeypatch):
-    def send_to_older_node(call, request):
-        assert request.step not in ("deletions", "has")
-        return msgspec.structs.replace(send_request(call, request), reads_history=False)
-
-    monkeypatch.setattr(recover_rows, "send_request", send_to_older_node)
-    with shop_in(tmp_path) as shop:
-        shop.node.call("put", id=1, org=1, title="final")
-        shop.node.call("close", org=1)
-        assert "3 rejected" in shop.recover("--into", "notes").out
-        assert "cannot read history" in shop.recover(*TENANT).check().err
-        assert titles(shop) == ["draft 1", "draft 2", "draft 3"]

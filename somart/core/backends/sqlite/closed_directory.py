@@ -88,7 +88,7 @@ def closed_directory(folder: Path, waits: bool = False) -> Iterator[ClosedDirect
         finally:
             connection.close()
     except (apsw.BusyError, apsw.LockedError) as error:
-        message = f"the data directory '{folder}' is in use by another process"
+        message = f"storage error: the data directory '{folder}' is in use by another process"
         raise DirectoryInUse(message, STORAGE) from error
     except apsw.Error as error:
         raise storage_error(f"cannot read '{folder / DATABASE}': {error}") from error

@@ -460,7 +460,7 @@ def _content(
     content = content_of(request, handler.binary_fields) if raw is None else raw
     if isinstance(content, Form):
         return _from_sender(handler, request, content)
-    if handler.exact_json and not isinstance(content, dict | list):
+    if handler.strict and not isinstance(content, dict | list):
         return ScalarBody(content, is_json(media_type(request)))
     return content
 

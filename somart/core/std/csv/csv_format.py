@@ -100,7 +100,7 @@ def typed_from_csv(source: Value, row: str | dict[str, str], *rest: Value) -> li
 
     options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
     if isinstance(row, dict):  # the generated code of Soma 0.2 passes the types of the fields
-        record = RecordType("Row", strict=False)
+        record = RecordType("Row")
         record.fields = {name: codecs.of(declared) for name, declared in row.items()}
     row_type = codecs.of(row) if isinstance(row, str) else record
     try:
