@@ -252,31 +252,12 @@ class WebhookSection(Frozen):
     window: Positive = None
 
 
-class EtcdSection(Frozen):
-    """The `endpoints` and `etcd_…` keys of `[cluster]`: the key prefix and paths of PEM files.
-
-    The user name and password come from the environment, never from a file.
-    """
-
-    endpoints: Strings = ()
-    prefix: Annotated[str, _PREFIX] = ""
-    ca: str = ""
-    cert: str = ""
-    key: str = ""
-
-
 class ClusterSection(Frozen):
-    """`[cluster]`.
-
-    `intervals` are fields of the runtime's `ClusterConfig`, in milliseconds. `engine` is where
-    strong cells store their memory: on the nodes ("embedded") or in "etcd".
-    """
+    """`[cluster]`. `intervals` are fields of the runtime's `ClusterConfig`, in milliseconds."""
 
     seeds: Strings = ()
     node_id: str | None = None
-    engine: Annotated[str | None, _one_of("embedded", "etcd")] = None
     intervals: tuple[tuple[str, int], ...] = ()
-    etcd: EtcdSection | None = None
 
 
 class PythonSection(Frozen):
@@ -357,8 +338,11 @@ _SECTIONS = (
     *("package", "serve", "auth", "cluster", "compute", "agent", "python", "history", "storage"),
     *("dependencies", "verify", "peers", "models", "webhooks"),
 )
+NO_ETCD = (
+    "removed, since this version does not support etcd: first run `soma backup-etcd`, and restore "
+    "that backup"
+)
 _DISTINCT_USERS = "set for all providers but one, since two of them may use the same `sub`"
-_ETCD_KEYS = {name: f"etcd_{name}" for name in ("prefix", "ca", "cert", "key")}
 
 
 def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, ...]]:
@@ -662,14 +646,15 @@ def _webhook(name: str, table: _Table) -> WebhookSection:
 
 
 def _cluster(table: _Table) -> ClusterSection:
-    others = ("profile", "endpoints", *_ETCD_KEYS.values(), *INTERVALS)
-    cluster = table.read(ClusterSection, others, intervals="", etcd="")
+    others = ("profile", "engine", *INTERVALS)
+    if table.data.get("engine") == "etcd":
+        table.reject("engine", NO_ETCD)
+        return ClusterSection()  # its other keys are for `soma backup-etcd`
+    table.get("engine", Annotated[str, _one_of("embedded")])
+    cluster = table.read(ClusterSection, others, intervals="")
     defaults = PROFILES[table.get("profile", Annotated[str, _one_of(*PROFILES)]) or "normal"]
     intervals = defaults | {key: ms for key in INTERVALS if (ms := table.get(key, _Interval))}
-    etcd = table.read(EtcdSection, table.data, **_ETCD_KEYS) if cluster.engine == "etcd" else None
-    if etcd is not None and bool(etcd.cert) != bool(etcd.key):
-        table.reject("etcd_cert", "given together with `etcd_key`")
-    return replace(cluster, intervals=tuple(intervals.items()), etcd=etcd)
+    return replace(cluster, intervals=tuple(intervals.items()))
 
 
 def _compute(table: _Table) -> ComputeSection:

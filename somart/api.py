@@ -22,7 +22,6 @@ from .core.model.calendar_schedule import Calendar
 from .core.model.migration_spec import BackfillSlotSpec, ConversionSpec, DropSpec, MigrationSpec
 from .core.model.policy_spec import AudienceSpec, PolicySpec
 from .core.model.program_spec import (
-    EtcdSpec,
     Exposure,
     HandlerInfo,
     InvariantInfo,
@@ -77,7 +76,6 @@ __all__ = [
     "ConversionSpec",
     "DeferredCells",
     "DropSpec",
-    "EtcdSpec",
     "Exposure",
     "HandlerInfo",
     "InvariantInfo",

@@ -586,6 +586,23 @@ FileDir = Annotated[
 ]
 
 
+@app.command("backup-etcd")
+def backup_etcd(
+    program: Annotated[str, typer.Argument(metavar="FILE", help="The program of the service.")],
+    data: Annotated[
+        list[Path],
+        typer.Option(metavar="DIR", help="A stopped node's data directory. Repeat it for each."),
+    ],
+    output: Annotated[
+        Path, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
+    ],
+) -> None:
+    """Write a backup of a service that ran on etcd with Soma 0.8 or older."""
+    from .data_commands.etcd_backup import back_up_etcd
+
+    raise typer.Exit(back_up_etcd(program, data, output))
+
+
 @app.command()
 @has_bus_options
 def export(

@@ -14,7 +14,7 @@ SECTIONS = {
     "Documentation": "language explain doc openapi",
     "Debugging": "simulate",
     "Deployment": "deploy migrate auth",
-    "Data": "backup restore export import eval purge",
+    "Data": "backup restore export import eval purge backup-etcd",
     "Operations": "top show calls cluster reshard",
 }
 """Command names in display order. A test checks that these are the commands that are not hidden."""

@@ -62,8 +62,7 @@ class Part:
 
 PARTS = {
     "standalone": Part(None, backends=("single", "cluster")),
-    "cluster": Part(("ScaleSpec", "EtcdSpec"), needs=("standalone",), backends=("cluster",)),
-    "etcd": Part(("EtcdSpec",), needs=("cluster", "standalone"), backends=("cluster",)),
+    "cluster": Part(("ScaleSpec",), needs=("standalone",), backends=("cluster",)),
     "postgres": Part(("ScaleSpec", "soma_shareable"), backends=("postgres",)),
     "operator_commands": Part(None),
     "data_commands": Part(()),  # only `--eval` lets operators run code or write rows directly

@@ -184,7 +184,7 @@ def _spare_nodes(scales: list[dict[str, int | str]], manifest: Manifest) -> int:
     strong = [scale for scale in scales if scale.get("consistency", "strong") == "strong"]
     reserves = [_replicas(scales) - 1]
     reserves += [int(s.get("tolerance", 0)) for s in scales if "shard" in s and s not in strong]
-    if strong and manifest.cluster.etcd is None:
+    if strong:
         reserves.append((_replicas(strong) - 1) // 2)
     return min(reserves)
 
@@ -227,8 +227,6 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
 def backend_conflict(program: Program, manifest: Manifest, backend: str) -> str | None:
     """Return why a program cannot run on a backend, or None if it can."""
     scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
-    if manifest.cluster.etcd is not None:
-        return None if backend == "cluster" else "soma.toml selects etcd; use `--backend cluster`"
     if backend == "single" and any(int(scale.get("replicas", 1)) > 1 for scale in scales):
         return "the program declares several replicas; use `--backend cluster` or `postgres`"
     needs_scale = backend == "cluster"

@@ -103,8 +103,8 @@ def encrypted_parts(cell: n.Cell) -> list[n.Slot | n.Workflow]:
 def can_encrypt(program: Program, cell: n.Cell) -> bool:
     """Return whether every deployment that runs the program can also encrypt a cell's tables.
 
-    PostgreSQL and backups need a key that the operator keeps, and etcd, which may hold `strong`
-    cells, rejects encrypted tables. Only an encrypted table that is stored alike rules out both.
+    PostgreSQL and backups need a key that the operator keeps. An encrypted table that is stored
+    alike shows that there is one.
     """
     return bool(encrypted_parts(cell)) or any(
         isinstance(part, n.Workflow)

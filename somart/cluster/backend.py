@@ -20,7 +20,6 @@ from ..core.node.purge import Replication, run_purge
 from ..core.operations.log_format import split_level
 from ..core.operations.site import Site
 from ..core.protocols.wire.messages import PURGE_STEPS, Command, Done, Status
-from ..core.txn.sessions import starts_sessions
 from ..standalone.backend import load_data
 from ..standalone.backup import BackupError
 from ..standalone.bus_host import BusHost, BusMember, OperatorServices
@@ -49,11 +48,6 @@ if TYPE_CHECKING:
 _CLUSTER = "cluster: "
 """Prefix of log lines about the cluster."""
 
-_UNSHARED_SESSIONS = (
-    "warning: this node's sessions are not valid on the other nodes on etcd, unless those start "
-    'with --join: set [auth] secret = "env:NAME" in soma.toml'
-)
-
 
 class ClusterBackend:
     """See `NodeBackend`. Raises StartupError if the node cannot be a member."""
@@ -79,8 +73,7 @@ class ClusterBackend:
         self._local = member.engine.local
         self.name = self._log.node = member.id
         self._local.notify = self._log.line
-        upgrading = member.engine.log.has_unscoped_members
-        self.idempotency = IdempotencyStore(self._spec, self.store, upgrading)
+        self.idempotency = IdempotencyStore(self._spec, self.store)
 
     def _create_member(self) -> ClusterNode:
         """Check and prepare the data directory, and create the node. Raises StartupError."""
@@ -93,7 +86,7 @@ class ClusterBackend:
             self._options = replace(self._options, cluster=cluster)
             stop = self._context.stopper.request
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stop)
-        except (BootError, BackupError, OSError) as error:
+        except (BootError, BackupError, OSError, SomaError) as error:
             raise StartupError(str(error)) from error
 
     def _on_cluster_event(self, line: str) -> None:
@@ -139,16 +132,7 @@ class ClusterBackend:
                 mark_in_use(data, False)
             ring = SessionKeyRing(own, data, credentials.sessions, self._member.clock.wall)
             self._links.session_keys = ring
-            if self._is_alone_on_etcd() and starts_sessions(self._spec):
-                self._log.line(_UNSHARED_SESSIONS)
         return credentials
-
-    def _is_alone_on_etcd(self) -> bool:
-        """Return whether this node may share data with others that it has no bus link to."""
-        cluster, core = self._options.cluster, self._member.core
-        assert core is not None
-        has_members = cluster.join or cluster.own_seed or len(core.membership.ring.ids) > 1
-        return self._options.etcd is not None and not has_members
 
     def status_source(self) -> NodeStatusSource:
         return self._member

@@ -17,14 +17,13 @@ from ..core.base.log_escaping import printable
 from ..core.bus.program_fingerprint import digests_of, is_cluster_mismatch
 from ..core.errors import SomaError
 from ..core.node.single_node import ID_FILE, NodeAddresses
-from ..core.parts import load as load_part
 from ..core.protocols.wire.clocks import Clock, SystemClock
 from ..core.protocols.wire.handshake import FEATURES, Hello
 from ..core.protocols.wire.io_actions import Send
 from ..core.protocols.wire.messages import Command, Done
 from .decommission import Decommission
 from .driver import NodeDriver
-from .engine import ClusterEngine, Coordinator
+from .engine import ClusterEngine
 from .founder_rejoin import FounderRejoin
 from .job_ownership import ClusterJobOwnership
 from .join_checks import BootError, prepare
@@ -121,7 +120,6 @@ class ClusterNode:
         self.rng = random.Random(secrets.randbits(64))
         prepare(spec, options, log)
         self.id = node_id(options.data, options.node_id, self.clock)
-        self._etcd = self._create_coordinator(spec)
         self._disk = LocalDisk()
         self.engine = ClusterEngine(
             spec,
@@ -131,10 +129,9 @@ class ClusterNode:
             clock=self.clock,
             disk=self._disk,
             config=options.cluster.config,
-            coordinator=self._etcd,
             cache=options.cache,
         )
-        self.rejoin = FounderRejoin(self.id, self.engine.sequencer.tables, self.clock, log, stop)
+        self.rejoin = FounderRejoin(self.id, self.engine.log.tables, self.clock, log, stop)
         self._components: NodeComponents | None = None
         self.driver: NodeDriver | None = None
         self.core: ClusterCore | None = None
@@ -152,17 +149,6 @@ class ClusterNode:
         self._membership_changed = trio.lowlevel.ParkingLot()
         self._running = trio.CancelScope()
 
-    def _create_coordinator(self, spec: ProgramSpec) -> Coordinator | None:
-        """Create the etcd backend if `[cluster] engine = "etcd"`. Raises BootError on failure."""
-        options = self._options
-        if options.etcd is None:
-            return None
-        create: Callable[..., Coordinator] = load_part("etcd").create_coordinator
-        try:
-            return create(spec, self.id, options.etcd, self._log, clock=self.clock.wall)
-        except OSError as error:
-            raise BootError(f"[cluster] in soma.toml: invalid etcd TLS files: {error}") from error
-
     def attach(self, addresses: NodeAddresses, hub: EventHub) -> None:
         """Assemble and start the node. `hub` carries the program's events. Raises SomaError."""
         cluster = self._options.cluster
@@ -178,8 +164,6 @@ class ClusterNode:
         self._components = components
         self.core = components.core
         self.driver = components.driver
-        if self._etcd is not None:
-            self._etcd.announce(addresses.bus, addresses.http, self._event_logger.log_cluster_view)
         components.start()
 
     @property
@@ -193,8 +177,6 @@ class ClusterNode:
         if self.core is None or self.core.membership.leaving:
             return None
         membership, service = self.core.membership, self.engine.log.service
-        if self._etcd is not None:
-            return self._etcd.view()
         if membership.me.ring == JOINING and len(membership.live()) == 1:
             return None  # not admitted yet
         if service is None:
@@ -259,8 +241,6 @@ class ClusterNode:
                 nursery.start_soon(self._survey_seeds)
                 nursery.start_soon(self._scrub)
                 nursery.start_soon(self._confirm_redundancy)
-                if self._etcd is not None:
-                    nursery.start_soon(self._etcd.run)
 
     async def _pump(self) -> None:
         """Pump the bus one iteration after a wake-up, so concurrent proposals share an entry."""
@@ -448,16 +428,13 @@ class ClusterNode:
             return "catching up"
         if problem := self.engine.local.health_problem():
             return problem
-        waits_for = core.startup_gate.waits_for() if self._etcd is None else ""
-        if waits_for:
+        if waits_for := core.startup_gate.waits_for():
             return waits_for
         if divergence := self.rejoin.unready():
             return divergence
         # Requests wait out an election, so a short time without a leader is not reported.
         was_recently_writable = time.monotonic() < self._writable_at + ELECTION_SECONDS
-        if not was_recently_writable and (problem := self._consensus_problem()):
-            return problem
-        return "" if self._etcd is None else self._etcd.unready()
+        return "" if was_recently_writable else self._consensus_problem()
 
     def _consensus_problem(self) -> str:
         """Return why strong memory cannot be written, or "" if it can or there is none."""
@@ -596,7 +573,4 @@ class ClusterNode:
             status.update(
                 raft_status(core, service, voter_count(self._spec), self._members_without_data())
             )
-        if self._etcd is not None:
-            status["etcd"] = self._etcd.status()
-            status["leader"], status["term"] = self._etcd.leader
         return status

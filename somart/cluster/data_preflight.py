@@ -22,6 +22,7 @@ from ..core.backends.sqlite.member_directory import (
     RAFT_META,
     catalogue,
     other_members,
+    reject_etcd_member,
     reject_unapplied_log,
 )
 from ..core.base.timer_ticks import DUE, TICKS
@@ -41,7 +42,7 @@ _RING = MemberState.__struct_fields__.index("ring")
 
 
 class DataPreflight:
-    """A summary of a closed data directory. Raises OSError if it cannot be read.
+    """A summary of a closed data directory. Raises OSError or SomaError if it is unusable.
 
     Counting entries scans them all, so it is done only with `counted`, and never for a member.
     """
@@ -76,6 +77,7 @@ class DataPreflight:
         strong = strong_tables_of(spec)
         connection = self._open()
         try:
+            reject_etcd_member(connection, self._file.parent)
             tables = catalogue(connection)
             self.member = bool(other_members(connection, tables))
             ring = _own_ring_state(connection, tables)

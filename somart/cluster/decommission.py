@@ -29,10 +29,6 @@ FINAL_SEND_SECONDS = 0.1
 TRANSFER_SECONDS = 1.0
 """The time allowed for a leadership transfer."""
 
-VOTE_REMOVAL_SECONDS = 10.0
-"""How long to wait for a leader of an older version, which removes a voter only after it has
-announced its departure.
-"""
 
 POLL_SECONDS = 0.02
 
@@ -74,8 +70,8 @@ class Decommission:
     async def _resign_vote(self) -> str:
         """Wait until this node is no longer a voter. Return why it must stay one, or ""."""
         voting = self._driver.voting
-        if voting is None or voting.older_members:
-            return ""  # older leaders wait for the departure announcement
+        if voting is None:
+            return ""
         voting.resign()
         self._pump()
         problem = ""
@@ -122,8 +118,6 @@ class Decommission:
         self._driver.leave(permanently)
         self._pump()
         await _wait_until(TRANSFER_SECONDS, lambda: not self._driver.is_transferring_leadership)
-        if permanently:
-            await self._wait_vote_removed()
         await trio.sleep(FINAL_SEND_SECONDS)
         self._pump()
         self._finished.set()
@@ -146,20 +140,6 @@ class Decommission:
         )
         self._log(f"warning: cluster: {self._problem}")
         return False
-
-    async def _wait_vote_removed(self) -> None:
-        """Wait until this node is no longer a voter, so that the others keep their quorum."""
-        voting = self._driver.voting
-        if voting is None or not voting.may_be_needed:
-            return
-        since = voting.now
-        if not await _wait_until(
-            VOTE_REMOVAL_SECONDS, lambda: not voting.may_be_needed or voting.appears_removed(since)
-        ):
-            self._problem = (
-                f"it has stopped, but {voting.why_still_voting()}: restart it with its data"
-            )
-            self._log(f"warning: cluster: {self._problem}")
 
 
 async def _wait_until(seconds: float, condition: Callable[[], bool]) -> bool:

@@ -1,6 +1,6 @@
 """The storage engine of a cluster node, composed of three layers.
 
-  strong ──▶ sequencer (Raft or etcd)   strong memory: visible only after consensus
+  strong ──▶ Raft log                   strong memory: visible only after consensus
      │
   shared ──▶ replication core           eventual and causal memory: each write is versioned
      │
@@ -33,12 +33,12 @@ from ..core.storage.interface import DURABLE, Commit, RunPlan, StoreOf
 from ..core.storage.rows import Key
 from ..core.txn.program import ProgramSpec
 from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
-from .eventual.replicated_memory import IdSource, ReplicatedStore
+from .eventual.replicated_memory import ReplicatedStore
 from .strong.local_half import INTENT
 from .strong.log_bypass import LogBypass
 from .strong.log_ids import LogIds
-from .strong.order_interface import EngineHost, Sequencer
-from .strong.ordered_ids import IdSequence, OrderedIds
+from .strong.order_interface import EngineHost
+from .strong.ordered_ids import OrderedIds
 from .strong.raft_driver import RaftSequencer
 from .strong.reader import NodeReader
 from .strong.transactions import AnyReader, StrongCommitter
@@ -46,32 +46,6 @@ from .strong.transactions import AnyReader, StrongCommitter
 NodeCommit = Commit[Table, AnyReader]
 Wait = Callable[[int], Coroutine[Any, Any, None]]
 """Returns when a ticket is durable."""
-
-
-class Coordinator(Sequencer, IdSource, IdSequence, Protocol):
-    """An external service (etcd) that orders transactions and allocates ids."""
-
-    def stored_rows(self, name: str) -> int:
-        """Return the number of rows that it holds of any table."""
-
-    def announce(self, bus: str, http: str, on_change: Callable[[], None]) -> None:
-        """List this node with its addresses, and call `on_change` when the nodes change."""
-
-    async def run(self) -> None:
-        """Maintain the connection until cancelled."""
-
-    def unready(self) -> str:
-        """Return why strong cells cannot serve requests yet, or ""."""
-
-    def view(self) -> tuple[int, str] | None:
-        """Return the number of live nodes and the leader, or None until they are known."""
-
-    @property
-    def leader(self) -> tuple[str | None, int]:
-        """The node that runs the schedules of strong cells, and its term."""
-
-    def status(self) -> dict[str, object]:
-        """Return its part of `/__soma/cluster`."""
 
 
 class CommitObserver(Protocol):
@@ -85,7 +59,7 @@ class CommitObserver(Protocol):
 
 
 class ClusterEngine(StoreOf[Table, AnyReader]):
-    """The `Store` of one cluster node. With a `coordinator`, the Raft log is never started."""
+    """The `Store` of one cluster node."""
 
     fences = True
 
@@ -99,30 +73,27 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         clock: Clock | None = None,
         disk: Disk | None = None,
         config: ClusterConfig | None = None,
-        coordinator: Coordinator | None = None,
         observer: CommitObserver | None = None,
         waiter: Callable[[], Waiter] = trio_waiter,
         cache: int = limits.CACHE_BYTES,
     ) -> None:
         clocks = clock or SystemClock()
         config = config or ClusterConfig()
-        self._coordinator = coordinator
         self._strong_names = strong_tables_of(spec)
         self.local = StandaloneEngine(
             data_dir, clock=clocks.wall, cache=cache, disk=disk, alone=False
         )
         self.remote_fetcher = RemoteFetcher(waiter)
         self.shared = ReplicatedStore(
-            spec, node_id, self.local, clocks, config, self.remote_fetcher, coordinator
+            spec, node_id, self.local, clocks, config, self.remote_fetcher
         )
         self.log = RaftSequencer(self.local, self.shared, clocks, host)
-        self.sequencer: Sequencer = coordinator or self.log
         counters = ordered_counters_of(spec)
         self.log_ids = LogIds(counters, self.log, self.shared.ids, host)
-        self.ordered_ids = OrderedIds(counters, coordinator or self.log_ids, waiter)
+        self.ordered_ids = OrderedIds(counters, self.log_ids, waiter)
         self.bypass = LogBypass(self.log, self.shared, self.local, self.halt, host.wake)
         self.strong = StrongCommitter(
-            self.sequencer,
+            self.log,
             self.shared,
             self.local,
             host,
@@ -151,7 +122,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         table = self.local.known(name)
         if table is None:
             if name in self._strong_names:
-                table = self.sequencer.table(self.local, name, rules, log)
+                table = self.log.table(name, rules, log)
             else:
                 table = self.local.table(name, rules, log)
             self.shared.add(table)
@@ -166,8 +137,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
 
     async def stored_rows(self, name: str) -> int:
         """See `Store.stored_rows`. Of a sharded table, it counts this node's share."""
-        coordinator_rows = 0 if self._coordinator is None else self._coordinator.stored_rows(name)
-        return coordinator_rows or await self.local.stored_rows(name)
+        return await self.local.stored_rows(name)
 
     def open(self) -> None:
         """See `Store.open`."""
@@ -179,7 +149,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
             intent_tables = intents, self.table(COMMITS, SlotRules(persistent=True))
         self.local.open()
         self.shared.open()
-        self.sequencer.open()
+        self.log.open()
         if intent_tables is not None:
             self.strong.halves.open(*intent_tables)
 

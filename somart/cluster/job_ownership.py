@@ -17,7 +17,6 @@ from ..core.backends.placement import STRONG
 from ..core.base import limits
 from .engine import ClusterEngine
 from .replication.core import ClusterCore
-from .replication.version_vector import member_of
 
 if TYPE_CHECKING:
     from ..core.txn.cell import Cell
@@ -51,11 +50,6 @@ class ClusterJobOwnership:
         """Return whether this node is the only member, and already owns every job."""
         core = self._core
         return len(core.membership.members) == 1 and core.schedules.leads and self._is_caught_up()
-
-    def leader(self) -> str:
-        """Return the id of the node that orders strong transactions, or "" if none is known."""
-        fence = self._engine.sequencer.fence()
-        return "" if fence is None else member_of(fence.leader)
 
     def owns_job(self, owner: Cell, stored_by: str, is_paused: Callable[[str], bool]) -> bool:
         """Return whether this node may run a job of cell `owner` enqueued by `stored_by`."""

@@ -30,8 +30,8 @@ class BootError(Exception):
 
 
 def has_peers(spec: ProgramSpec, options: ServeOptions) -> bool:
-    """Return whether a node has seeds or other members, or finds them through etcd."""
-    if options.cluster.join or options.cluster.own_seed or options.etcd is not None:
+    """Return whether a node has seeds or other members."""
+    if options.cluster.join or options.cluster.own_seed:
         return True
     return DataPreflight(spec, options.data, counted=False).member
 
@@ -71,9 +71,8 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
     brought = DataPreflight(spec, options.data, counted=False)
     if brought.never_admitted:  # never admitted, so it may found its own cluster
         brought.forget_cluster()
-    if options.etcd is None:
-        _validate_scale(spec, brought, log)
-        _end_outdated_cluster(spec, brought)
+    _validate_scale(spec, brought, log)
+    _end_outdated_cluster(spec, brought)
 
 
 def _end_outdated_cluster(spec: ProgramSpec, data: DataPreflight) -> None:
@@ -95,8 +94,7 @@ def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str],
 
 def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
     """Reject a program that allows only one node."""
-    is_single = replicas_of(spec) == 1 and options.etcd is None
-    if is_single and not DataPreflight(spec, options.data).member:
+    if replicas_of(spec) == 1 and not DataPreflight(spec, options.data).member:
         raise BootError(
             "this program cannot join a cluster: `scale` declares `replicas: 1`, which allows "
             f"only one node. Declare more replicas on all nodes, or {REMOVE_SEEDS}"

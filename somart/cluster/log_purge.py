@@ -116,8 +116,6 @@ async def _empty_conflict_window(member: ClusterNode, service: ConsensusService)
     program_keys = (row_id for row_id in state.key_revisions if _is_program_table(row_id[0]))
     if all(state.tables.has(*row_id) for row_id in program_keys):
         return
-    if not log.supports_range_reads():
-        raise SomaError("a member runs an older version of Soma: finish the upgrade first")
     # More writes than the window holds. They delete a key that does not exist, so no data changes.
     filler = ((ANSWERS, "", None),) * (WINDOW_KEYS + 1)
     outcomes: list[CommandOutcome | ConsensusFailure] = []

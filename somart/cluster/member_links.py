@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from ..core.protocols.wire.handshake import ENCRYPTED_TABLES, SESSION_KEYS, Hello
-from ..core.protocols.wire.io_actions import Output, Send
+from ..core.protocols.wire.handshake import FEATURES, Hello, too_old
+from ..core.protocols.wire.io_actions import DropLink, Output, Send
 from ..core.protocols.wire.messages import EncryptedTables, Message, SessionKeys
+from ..core.protocols.wire.raft_messages import RaftAnnouncement
 
 if TYPE_CHECKING:
     from ..core.bus.server import BusDriver
@@ -36,21 +37,25 @@ class MemberLinks:
         self._log = log
         self.session_keys: SessionKeyRing | RetiredKeyRing | None = None
         """None with `[auth] secret`, or if the program has no sessions."""
-        self._features: dict[str, tuple[str, ...]] = {}
-        """The protocol features of each connected peer."""
+        self._peers: dict[str, str] = {}
+        """The `Hello.instance` of each connected peer."""
+        self._too_old: set[str] = set()
+        """The instances that run Soma 0.5, which only their `RaftAnnouncement` has shown."""
         self._outputs: list[Output] = []
 
     def admit(self, hello: Hello) -> str:
+        if hello.instance in self._too_old or not set(FEATURES) <= set(hello.features):
+            return too_old(hello.id)
         return self._check_peer(hello) or self._driver.admit(hello)
 
     def connected(self, hello: Hello, dialled: str) -> None:
-        self._features[hello.id] = hello.features
+        self._peers[hello.id] = hello.instance
         self._send_keys([hello.id])
         self._send_encrypted_tables([hello.id])
         self._driver.connected(hello, dialled)
 
     def disconnected(self, peer: str) -> None:
-        self._features.pop(peer, None)
+        self._peers.pop(peer, None)
         self._driver.disconnected(peer)
 
     def receive(self, peer: str, message: Message) -> None:
@@ -58,13 +63,16 @@ class MemberLinks:
 
         What this node learns is forwarded to its other peers.
         """
-        if isinstance(message, EncryptedTables):
+        if isinstance(message, RaftAnnouncement) and not message.ordered_ids:
+            self._too_old.add(self._peers[peer])
+            self._outputs.append(DropLink(peer, too_old(peer)))
+        elif isinstance(message, EncryptedTables):
             if self._raft.keep_encrypted(message.names):
-                self._send_encrypted_tables(self._features.keys() - {peer})
+                self._send_encrypted_tables(self._peers.keys() - {peer})
         elif not isinstance(message, SessionKeys):
             self._driver.receive(peer, message)
         elif self.session_keys is not None and self.session_keys.learn(message.keys):
-            self._send_keys(self._features.keys() - {peer})
+            self._send_keys(self._peers.keys() - {peer})
             try:
                 self.session_keys.store()
             except OSError as error:  # after a restart, it learns them again
@@ -72,15 +80,14 @@ class MemberLinks:
 
     def _send_keys(self, peers: Iterable[str]) -> None:
         if self.session_keys is not None and self.session_keys.keys:
-            self._send(peers, SESSION_KEYS, SessionKeys(self.session_keys.keys))
+            self._send(peers, SessionKeys(self.session_keys.keys))
 
     def _send_encrypted_tables(self, peers: Iterable[str]) -> None:
         if names := self._raft.unfamiliar_encrypted_tables():
-            self._send(peers, ENCRYPTED_TABLES, EncryptedTables(names))
+            self._send(peers, EncryptedTables(names))
 
-    def _send(self, peers: Iterable[str], feature: str, message: Message) -> None:
-        """Queue a message for those of `peers` whose version supports `feature`."""
-        self._outputs += [Send(peer, message) for peer in peers if feature in self._features[peer]]
+    def _send(self, peers: Iterable[str], message: Message) -> None:
+        self._outputs += [Send(peer, message) for peer in peers]
 
     def tick(self) -> None:
         self._driver.tick()

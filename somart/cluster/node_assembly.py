@@ -77,7 +77,6 @@ class NodeComponents:
         self._founds = stored_record(shared) is None and not settings.seeds
         self.membership = self._create_membership(settings, host)
         self.core = core = ClusterCore(config, clock, rng, shared, self.membership, host)
-        self._uses_raft = engine.sequencer is engine.log
         self.driver = NodeDriver(
             core,
             engine,
@@ -85,7 +84,7 @@ class NodeComponents:
             rng,
             ClusterEventFeed(core, hub, shared.origin, shared.boot),
             host,
-            replicas=voter_count(spec) if self._uses_raft else 0,
+            replicas=voter_count(spec),
             raft=raft_config(config),
             service=settings.service,
             schedules=_strong_schedules(spec),
@@ -111,15 +110,14 @@ class NodeComponents:
 
     def start(self) -> None:
         """Start the components once the host can take callbacks. Raises SomaError."""
-        if self._uses_raft:
-            self.core.startup_gate.await_members()
+        self.core.startup_gate.await_members()
         self.driver.start()
         if self._founds:
             self._engine.flush()  # persist the cluster name before a joining node adopts it
 
     def gate(self) -> TimerLeadership:
         """Return the component that decides which node runs timers."""
-        return TimerLeadership(self.core, self._engine.sequencer, self._clock, self.job_ownership())
+        return TimerLeadership(self.core, self._engine.log, self._clock, self.job_ownership())
 
     def job_ownership(self) -> ClusterJobOwnership:
         """Return the component that decides which jobs this node runs."""

@@ -90,10 +90,8 @@ async def recovery_backup(
 def _snapshot(spec: ProgramSpec, member: ClusterNode) -> BackupSnapshot:
     """Capture this node's tables, and the last due time that each strong schedule has served."""
     engine = member.engine
-    snapshot = BackupSnapshot(
-        spec, engine.local, member.id, engine.shared, engine.sequencer.revision
-    )
-    if (fence := engine.sequencer.fence()) is not None:
+    snapshot = BackupSnapshot(spec, engine.local, member.id, engine.shared, engine.log.revision)
+    if (fence := engine.log.fence()) is not None:
         snapshot.ticks = {name: due for name, (due, _) in fence.ticks.items()}
     return snapshot
 
@@ -110,15 +108,14 @@ async def _catch_up(member: ClusterNode) -> bool:
     has a consistent earlier state, which is worth saving in an outage. Raises SomaError on other
     nodes without a quorum, which may never have had all the data.
     """
-    engine, service = member.engine, member.engine.log.service
-    if engine.sequencer is engine.log and service is None:
+    service = member.engine.log.service
+    if service is None:
         return True  # the program has no strong memory
-    if (service is None or service.raft.leader) and await confirm_read(member):
+    if service.raft.leader and await confirm_read(member):
         return True
-    if service is not None:
-        raft = service.raft
-        if raft.log.configuration(raft.applied).votes(raft.node) and not raft.lacks_acked_entries:
-            return False
+    raft = service.raft
+    if raft.log.configuration(raft.applied).votes(raft.node) and not raft.lacks_acked_entries:
+        return False
     raise SomaError(
         "cannot confirm that this node is up to date: no quorum; take the backup from a node "
         "that is ready",
@@ -135,9 +132,9 @@ async def confirm_read(member: ClusterNode) -> bool:
         failures.append(failure)
         decided.set()
 
-    if member.engine.sequencer.unavailable_reason():
+    if member.engine.log.unavailable_reason():
         return False
-    member.engine.sequencer.read(ready)
+    member.engine.log.read(ready)
     member.wake()
     await decided.wait()
     return failures == [None]

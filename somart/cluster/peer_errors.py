@@ -1,7 +1,4 @@
-"""Fetches another node's error report over a separate admin connection.
-
-A node of an older version can then reject the request without affecting the cluster link.
-"""
+"""Fetches another node's error report over a separate admin connection."""
 
 from __future__ import annotations
 

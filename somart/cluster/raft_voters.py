@@ -44,9 +44,6 @@ class VoterManager:
         """The members that have asked to give up their vote."""
         self.identities: dict[str, str] = {}
         """Per member, its Raft identity: the origin `{id}~{epoch}` of its data directory."""
-        self.older_members: dict[str, None] = {}
-        """Connected members that run an older version, which as leaders ignore requests to resign.
-        """
 
     # --- announcements ----------------------------------------------------------------------------
 
@@ -71,24 +68,17 @@ class VoterManager:
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
-        self._set_flag(self._service.range_read_members, message.sender, message.spans)
-        self._set_flag(self._service.unscoped_members, message.sender, not message.scoped_keys)
-        self._set_flag(self._service.ordered_id_members, message.sender, message.ordered_ids)
-        self._set_flag(self.older_members, peer, message.remains_voter is None)
-        self._set_flag(self._leavers, peer, message.remains_voter is False)
+        self._note_intent(peer, message.remains_voter is not False)
 
-    @staticmethod
-    def _set_flag(members: dict[str, None], peer: str, holds: bool) -> None:
-        """Add `peer` to the ordered set `members` if `holds`, and otherwise remove it."""
-        if holds:
-            members[peer] = None
+    def _note_intent(self, member: str, remains_voter: bool) -> None:
+        if remains_voter:
+            self._leavers.pop(member, None)
         else:
-            members.pop(peer, None)
+            self._leavers[member] = None
 
     def lost(self, peer: str) -> None:
         """Forget a disconnected peer's intent, which it announces again on reconnecting."""
         self._leavers.pop(peer, None)
-        self.older_members.pop(peer, None)
 
     # --- resigning --------------------------------------------------------------------------------
 
@@ -96,14 +86,9 @@ class VoterManager:
         """Offer to give up this node's vote, or withdraw the offer with `remains_voter`."""
         if remains_voter != self._remains_voter:
             self._remains_voter = remains_voter
-            self._set_flag(self._leavers, self._core.me, not remains_voter)
+            self._note_intent(self._core.me, remains_voter)
             for peer in self._core.context.linked:
                 self.greet(peer)
-
-    @property
-    def now(self) -> int:
-        """Raft's last reading of the monotonic clock, for use with `appears_removed`."""
-        return self._service.raft.now
 
     @property
     def may_be_needed(self) -> bool:
@@ -111,16 +96,6 @@ class VoterManager:
         raft = self._service.raft
         is_changing = raft.log.last_configuration_index > raft.commit
         return is_changing or raft.configuration.votes(raft.node)
-
-    def appears_removed(self, since: int) -> bool:
-        """Return whether the leader has gone silent since this node announced its departure.
-
-        `since` is the monotonic time of the announcement. Older leaders remove a voter without
-        telling it.
-        """
-        raft = self._service.raft
-        silent = raft.now - max(raft.leader_contact_at, since) > 2 * raft.config.election_ms
-        return silent and not self._service.leads and bool(self._core.context.linked)
 
     def why_still_voting(self) -> str:
         """Explain to an operator why this node's vote still counts."""

@@ -18,7 +18,7 @@ from ..core.jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 from ..core.protocols.wire.clocks import Clock
 from .membership.member_table import JOINING
 from .replication.core import ClusterCore
-from .strong.order_interface import Sequencer
+from .strong.raft_driver import RaftSequencer
 
 if TYPE_CHECKING:
     from ..core.model.program_spec import ScaleSpec
@@ -31,7 +31,7 @@ class TimerLeadership:
     """Decides whether this node runs each of its timers."""
 
     def __init__(
-        self, core: ClusterCore, order: Sequencer, clock: Clock, jobs: ClusterJobOwnership
+        self, core: ClusterCore, order: RaftSequencer, clock: Clock, jobs: ClusterJobOwnership
     ) -> None:
         self._jobs = jobs
         self._core = core
@@ -77,29 +77,16 @@ class TimerLeadership:
 
     def _decide_after(self, timer: Timer) -> TimerDecision:
         """Decide on an `after` block of a cell without consensus."""
-        if self._has_run(timer):
-            self._announce(timer)  # under its stable name too, if a 0.1 node ran it
-            return SKIP
         schedules = self._core.schedules
         if schedules.after_due(timer.key) or timer.key in schedules.take_over_timers():
             return RUN
         return SKIP if schedules.has_run(timer.key) else LATER
 
-    def _has_run(self, timer: Timer) -> bool:
-        """Return whether any node has announced that it ran an `after` block.
-
-        Version 0.1 announces only the block's position. Later versions add its stable name, and a
-        mirror name which says that the position is announced for 0.1 nodes only.
-        """
-        ran = self._core.schedules.has_run
-        return ran(timer.key) or (ran(timer.name) and not ran(_mirror(timer)))
-
     def _announce(self, timer: Timer) -> None:
-        """Record that an `after` block has run, and tell all peers (see `_has_run`)."""
-        for name in (timer.key, _mirror(timer), timer.name):
-            message = self._core.schedules.after_ran(name)
-            for peer in sorted(self._core.context.linked):
-                self._core.context.send(peer, message)
+        """Record that an `after` block has run, and tell all peers."""
+        message = self._core.schedules.after_ran(timer.key)
+        for peer in sorted(self._core.context.linked):
+            self._core.context.send(peer, message)
         self._core.context.wake()
 
     def _decide_fenced(self, timer: Timer, hints: Reader) -> TimerDecision:
@@ -121,7 +108,7 @@ class TimerLeadership:
 
         if timer.info.kind == "after":
             # The block has already run since this node started, here or on another node.
-            if last_served >= self._started or self._has_run(timer):
+            if last_served >= self._started or self._core.schedules.has_run(timer.key):
                 return SKIP
             if not fence.leads:
                 return LATER
@@ -138,7 +125,3 @@ class TimerLeadership:
         # A strong block that has not committed is left to the next leader.
         if scale.consistency != "strong" or self._decide_fenced(timer, hints) == SKIP:
             self._announce(timer)
-
-
-def _mirror(timer: Timer) -> str:
-    return f"mirror {timer.name}"

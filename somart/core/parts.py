@@ -25,7 +25,6 @@ MISSING = {
         "`scale` section and rebuild it with `--backend cluster`, or restore a backup of the "
         "cluster into an empty directory"
     ),
-    "etcd": 'this package cannot use etcd: set `engine = "etcd"` in soma.toml and rebuild it',
     "postgres": (
         "this package cannot use PostgreSQL: add `scale { replicas: 1 }` to the cells with "
         "persistent memory, and rebuild it with `--backend postgres` or without `--backend`"

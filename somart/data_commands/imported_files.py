@@ -46,7 +46,7 @@ class ImportedFiles:
             raise SomaError("the rows have streamed files: give a route with a `File` a `max_body`")
         if store.is_replicated and max(sizes.values()) > limits.FILE_REPLICATED_BYTES:
             most = limits.FILE_REPLICATED_BYTES
-            raise SomaError(f"under Raft or etcd, a file can have {most} bytes: use PostgreSQL")
+            raise SomaError(f"under Raft, a file can have {most} bytes: use PostgreSQL")
         self.scope = FileScope(app, store)
         self.writers = {digest: self.scope.new_writer() for digest in sizes}
         self.ids: dict[str, str] = {}

@@ -105,15 +105,19 @@ def _report_backup(summary: RestoreSummary, written: str, show: Callable[[str], 
     of = f" of node '{summary.node}'" if summary.node else ""
     show(f"backup of '{summary.program}'{of}{_revision(summary)}")
     show(f"{summary.rows} rows, {written}")
-    if summary.lacks_strong:
-        print_stderr(
-            "warning: the backup lacks all strong memory, which is in etcd: save that with "
-            "`etcdctl snapshot save`"
-        )
+    _warn_of_etcd(summary)
     if summary.stale:
         print_stderr(
             "warning: this node has no quorum, so the backup may lack the latest writes to "
             "strong memory"
+        )
+
+
+def _warn_of_etcd(summary: RestoreSummary) -> None:
+    if summary.lacks_strong:
+        print_stderr(
+            "warning: the backup lacks all strong memory, which is in etcd: `soma backup-etcd` "
+            "writes a complete one from etcd and a data directory"
         )
 
 
@@ -219,6 +223,7 @@ def restore_data(file: str, data: str) -> int:
         print_error(f"nothing restored: {reason_of(error)}")
         return 1
     print_stdout(f"restored '{summary.program}'{_revision(summary)}: {summary.rows} rows in {data}")
+    _warn_of_etcd(summary)
     if summary.sealed:
         print_stdout(f"encrypted slots need the key of that node: copy its soma.key into {data}")
     print_stdout(
@@ -266,6 +271,7 @@ def restore_into_database(
         return 1
     count, listed = summary.rows - omitted.total(), ", ".join(map(str, url.all))
     print_stdout(f"restored '{summary.program}'{_revision(summary)}: {count} rows in {listed}")
+    _warn_of_etcd(summary)
     if omitted:
         slots = ", ".join(f"{name} ({count} rows)" for name, count in omitted.items())
         print_stderr(

@@ -171,7 +171,6 @@ def _print_status(status: Mapping[str, Any]) -> None:
     consensus = status.get("consensus")
     if consensus:
         print_stdout(f"consensus {consensus['summary']}, revision {consensus['revision']}")
-    if consensus or status.get("etcd"):
         print_stdout(STRONG_NOT_SHARDED)
     print_stdout("")
     head, row_of = (_DATABASE_HEAD, _database_row) if status.get("database") else (_HEAD, _row)

@@ -70,7 +70,7 @@ class RemoteSession:
         if self.write and response["rows"]:
             noun = "row" if response["rows"] == 1 else "rows"
             print_stderr(f"committed {response['rows']} {noun}")
-        for warning in response.get("warnings", ()):  # a node of Soma 0.3 sends none
+        for warning in response["warnings"]:
             print_stderr(f"warning: {printable(warning)}")
         return 0
 

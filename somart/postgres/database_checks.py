@@ -30,8 +30,6 @@ _SCALE = "scale { replicas: 1 }"
 
 def check_program(spec: ProgramSpec) -> None:
     """Raise SomaError if the program has durable data that would silently stay on one node."""
-    if spec.manifest.etcd is not None:
-        raise SomaError("a program cannot use both etcd and PostgreSQL: see [cluster] in soma.toml")
     if problems := list(_problems(spec)):
         raise SomaError("this program cannot run on PostgreSQL: " + "; ".join(problems))
 

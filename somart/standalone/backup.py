@@ -62,9 +62,6 @@ class BackupSnapshot:
             "revision": self.revision,
             **facts_of(spec),
             "indexes": index_definitions(engine),
-            "in_etcd": [
-                t.name for t in engine.tables if t.strong and spec.manifest.etcd is not None
-            ],
             "strong": [part.table.name for part in self.parts if part.table.strong],
             "digests": digests_of(spec),
             "counters": sorted(t.name for t in engine.tables if t.name.endswith(COUNTER)),

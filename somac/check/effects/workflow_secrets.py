@@ -9,7 +9,6 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program
 from ...frontend.text_edits import Edit
-from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.code.callgraph import call_graph
 from ...resolve.data_flow.secret_flow import secret_flow
@@ -22,23 +21,20 @@ _PASS_A_KEY = "pass the row's key instead, and read the secret in the handler th
 def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the secrets that runs, their ids or the jobs around them store in plain text."""
     program = context.program
-    strong = {cell.name for cell in program.live if consistency_of(cell) == "strong"}
     for flow in program.workflows:
         if flow.spec.secret and not (
             flow.spec.encrypts or written_annotations(flow.node).encrypted
         ):
-            yield _plain_runs(flow, bool(context.manifest.cluster.etcd) and flow.cell in strong)
+            yield _plain_runs(flow)
     if program.sequential:
         covered = {flow.cell for flow in program.workflows if flow.spec.secret}
         yield from _plain_ids(program.sequential)
         yield from _plain_jobs(program.sequential, covered)
 
 
-def _plain_runs(flow: LoweredWorkflow, is_in_etcd: bool) -> Diagnostic:
+def _plain_runs(flow: LoweredWorkflow) -> Diagnostic:
     node = flow.node
     message = f"runs of '{node.name}' may store a value from {flow.spec.secret} unencrypted"
-    if is_in_etcd:
-        return advice("A490", message, node, _PASS_A_KEY)
     fix = "mark the workflow `[encrypted]`, which needs --key-file on PostgreSQL"
     if listed := [*node.properties, *filter(None, [node.was])]:
         edit = Edit(listed[0].span.end, listed[0].span.end, ", encrypted")

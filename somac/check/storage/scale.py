@@ -65,7 +65,7 @@ def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:
         yield advice(
             "A166",
             f"under `consistency: strong`, shard {names} needs several PostgreSQL databases:"
-            " with the embedded engine or etcd, every node stores all strong memory",
+            " with the embedded engine, every node stores all strong memory",
             entry,
             "repeat `--database` to spread the keys, or size each node for all the data",
         )

@@ -68,8 +68,7 @@ def cluster_scale(program: Program, manifest: Manifest) -> tuple[str, bool] | No
     It is that of a `strong` cell if there is one. Return None if the program has only one node.
     """
     scaled = [(cell, scale) for cell in program.all_cells if (scale := scale_of(cell)) is not None]
-    if manifest.cluster.etcd is None:
-        scaled = [(cell, scale) for cell, scale in scaled if int(scale.get("replicas", 1)) > 1]
+    scaled = [(cell, scale) for cell, scale in scaled if int(scale.get("replicas", 1)) > 1]
     if not scaled:
         return None
     model, scale = max(scaled, key=lambda pair: consistency_of(pair[0]) == "strong")

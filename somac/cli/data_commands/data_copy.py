@@ -139,8 +139,6 @@ def _backup_of(source: NodeEndpoint | DatabaseUrl, work: Path, key: Path | None)
 def _copy_directory(source: Path, spec: ProgramSpec, data: Path) -> None:
     if not (source / DATABASE).exists():
         raise SomaError(f"'{source}' is not a data directory: it has no {DATABASE}")
-    if spec.manifest.etcd is not None:
-        raise SomaError("the strong memory of this program is in etcd, not in a data directory")
     data.mkdir()
     try:
         with closed_directory(source) as directory:

@@ -216,7 +216,7 @@ def _try_on_data(
             copy = copy_data(source, spec, Path(work), key)
             with closed_directory(copy.directory) as directory:
                 tables = list(directory.names)
-            members = members_of(source) if spec.manifest.etcd is None else 0
+            members = members_of(source)
             engine = copy.open()
             engine.table(SCHEMA, SlotRules(persistent=True))  # also if the program keeps nothing
             with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:

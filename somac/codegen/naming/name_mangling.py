@@ -20,7 +20,6 @@ RUNTIME_NAMES = frozenset(
         "AudienceSpec",
         "BaseApp",
         "Cell",
-        "EtcdSpec",
         "FAILURES",
         "Lambda",
         "MachineDecl",

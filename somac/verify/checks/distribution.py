@@ -231,7 +231,7 @@ def _backends(plan: ScalePlan) -> str:
     """Describe what each backend does with the slots in `shard`."""
     names = ", ".join(f"'{name}'" for name in plan.shards)
     others = (
-        "with the embedded engine or etcd, every node stores all strong memory"
+        "with the embedded engine, every node stores all strong memory"
         if plan.consistency == "strong"
         else f"the embedded engine stores each key on {plan.tolerance + 1} of the nodes"
     )

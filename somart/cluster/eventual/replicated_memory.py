@@ -86,19 +86,6 @@ class Replicator(Protocol):
         """
 
 
-class IdSource(Protocol):
-    """An external source of ids for `next_id` (etcd), which replaces the cluster's allocator."""
-
-    def watch(self, counter: str, used: int) -> None:
-        """Register a counter, whose ids this node has used up to `used`."""
-
-    def after(self, counter: str, last: int) -> int:
-        """Return the id after `last`. Raises SomaError if this node has none left."""
-
-    def used(self, counter: str, value: int) -> None:
-        """Record that a commit has used the ids up to `value`."""
-
-
 class ReplicatedStore:
     """The replicated tables of `local`, and the cluster's system rows.
 
@@ -113,14 +100,12 @@ class ReplicatedStore:
         clock: Clock,
         config: ClusterConfig,
         remote_fetcher: RemoteFetcher,
-        id_source: IdSource | None,
     ) -> None:
         self.node_id = node_id
         self._local = local
         self._commits = local.commits
         self.clock = clock.wall
         self._remote_fetcher = remote_fetcher
-        self._id_source = id_source
         self.placements: Mapping[str, Placement] = placements_of(spec)
         self.has_sharded_tables = any(
             placement.copies is not None for placement in self.placements.values()
@@ -226,8 +211,6 @@ class ReplicatedStore:
         """Return the id after `last`. The counters of cells with `scale` are cluster-wide."""
         if table not in self._counters:
             return self._local.id_after(table, last)
-        if self._id_source is not None:
-            return self._id_source.after(table.name, last)
         return self.ids.next_id(table.name, last)
 
     def skip_ids(self, table: Table, floor: int) -> None:
@@ -238,8 +221,6 @@ class ReplicatedStore:
             self._early_floors[table] = floor
         else:
             self.ids.skip(table.name, floor)
-            if self._id_source is not None:
-                self._id_source.used(table.name, floor)
 
     def record_key(self, table: Table) -> Key:
         """Return the key for the next record of a log."""
@@ -331,9 +312,6 @@ class ReplicatedStore:
             else:
                 used[table.name] = None  # its last id was lost with the process
         self.ids.restore(rows, used, self.boot, alone)
-        if self._id_source is not None:
-            for name, last in used.items():
-                self._id_source.watch(name, last or 0)
         floors = self._early_floors or {}
         self._early_floors = None
         for table, floor in floors.items():
@@ -379,8 +357,6 @@ class ReplicatedStore:
             entry = pending.data.get("next_id")
             if entry is not None:
                 self.ids.mark_used(table.name, int(entry.value))
-                if self._id_source is not None:
-                    self._id_source.used(table.name, int(entry.value))
         return ticket
 
     def _commit(self, transaction: Commit[Table, TableReader]) -> int:

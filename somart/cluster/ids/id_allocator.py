@@ -56,8 +56,6 @@ MAX_TRACKED_REQUESTS = 256
 NO_IDS = (0, 0)
 """The range in a response that grants no ids."""
 
-_ROLLBACK_BLOCK = 1 << 20
-
 
 class IdAllocator:
     """The sans-I/O id allocation state for all counters of a node. Not thread-safe."""
@@ -202,21 +200,10 @@ class IdAllocator:
         counter.blocks.clear()
         if counter.frontier:
             counter.frontier = counter.stored_ceiling + 1
-            self._leave_block_for_rollback(counter)
         self._retired_in_this_run.add(name)
         ticket = self._record(self._rows_of([name]))
         if then is not None:
             self._store.on_durable(ticket, then)
-
-    def _leave_block_for_rollback(self, counter: IdCounter) -> None:
-        """Add a block of the region, since an allocator of Soma 0.1 never turns to that itself.
-
-        Each run leaves a new one, because a rollback in between may have used the last.
-        """
-        if self._region is not None:
-            first = counter.region_next or self._region[0]
-            if (last := first + _ROLLBACK_BLOCK - 1) <= self._region[1]:
-                counter.blocks, counter.region_next = [(first, last)], last + 1
 
     # --- handlers --------------------------------------------------------------------------------
 

@@ -191,10 +191,6 @@ class ConsensusService:
         self.on_turn: Callable[[str, TurnRequest], None] | None = None
         """Called with each applied turn request and its node, which is empty for this one."""
         self._last_entry_at_startup = (raft.log.last_term, raft.log.last)
-        # The members by what they have announced of their versions (`RaftAnnouncement`).
-        self.unscoped_members: dict[str, None] = {}
-        self.range_read_members = {self.node: None}
-        self.ordered_id_members = {self.node: None}
         self.session = session
         self.config = config
         self.number = 0  # of this session's last proposal

@@ -5,8 +5,7 @@ page ends, the pages contain the newest version of every matching row. They may 
 outdated versions, so an owner that did not send a row is asked for its version of that key, and the
 later version wins, as for a single key. Consistent replicas need no such second round.
 
-A search is an optional field of `Values`. Version 0.1.0 ignores it and responds without `found`,
-and 0.2 ignores its index and responds without `flags`. The caller then scans the table
+A search is an optional field of `Values`. If a peer lacks the index, the caller scans the table
 (`remote_scans.py`). See design/replicas.md.
 
 For example, if node a sends keys 1, 4 and 9, and node b sends 2, 3 and 5, and both have more, the
@@ -68,8 +67,6 @@ def respond_to_search(reads: ReadSource, message: Values, search: Search) -> Val
         limit = min(search.most, MAX_KEYS_PER_MESSAGE)
         max_bytes = reads.context.config.page_bytes
         try:
-            if search.conditions or search.order:
-                raise IndexUnusable
             entries = search.entries and replica.index_range(table, *search.entries)
             query = ShardQuery(entries, search.descending, search.values, search.before)
             writes, through, flags = replica.search(
@@ -266,8 +263,8 @@ class TableSearch:
         result, context = message.found, self._context
         if message.refused:
             self.lost(peer)
-        elif result is None or not result.indexed or (self._query.entries and result.flags is None):
-            # The peer has no such index, or runs an older version: the caller must scan instead.
+        elif result is None or not result.indexed:
+            # The peer has no such index: the caller must scan instead.
             self._close()
             self._on_result(None)
         else:

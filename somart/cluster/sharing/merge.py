@@ -39,7 +39,7 @@ T = TypeVar("T")
 Rows = Sequence[tuple[TableHandle, Key, TableEntry]]
 
 BATCH_ROWS = 40
-"""The rows of one transaction. With their reads, they fit etcd's default of 128 operations."""
+"""The rows of one transaction."""
 TURN_MS = 60_000
 """How long a node may make no progress before another one takes its turn to merge."""
 _TURN_POLL_SECONDS = 0.1

@@ -32,18 +32,17 @@ class OwnData:
         self._spec = spec
         self._options = options
         self._engine = engine
-        self._ledger = set_aside_rows(spec, options.data, options.etcd is not None)
+        self._ledger = set_aside_rows(spec, options.data)
         if self._ledger.unmerged():
             declare_progress(engine)
 
     def guard(self, me: Hello) -> SharingGuard:
         """Return the check that rejects peers which disagree about what is shared."""
-        tables = {name for record in self._ledger.records for name in record.tables}
-        return SharingGuard(self._spec, me, tables)
+        return SharingGuard(self._spec, me)
 
     def warnings(self) -> list[str]:
         """Return what differs from node to node although the program does not say so."""
-        is_cluster = replicas_of(self._spec) > 1 or self._options.etcd is not None
+        is_cluster = replicas_of(self._spec) > 1
         unshared = (
             f"each node has its own {', '.join(cell.soma_unshared)} of cell '{cell.soma_name}': "
             "share it with `scale` in the cell or at the top level of the main file, or declare it "

@@ -6,37 +6,27 @@ its rows with the cluster's.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ...core.backends.placement import STRONG, row_tables_of
 from ...core.bus.program_fingerprint import CONSENSUS, ENCRYPTED, scale_name, slot_name
-from ...core.protocols.wire.handshake import GUARDS_OWN_ROWS, Hello
+from ...core.protocols.wire.handshake import Hello
 
 if TYPE_CHECKING:
     from ...core.txn.program import ProgramSpec
 
 
 class SharingGuard:
-    """Rejects peers that share a table which is this node's own, or the reverse.
+    """Rejects peers that share a table which is this node's own. They do the same for theirs."""
 
-    `formerly_own` names the tables that this node has set aside.
-    """
-
-    def __init__(self, spec: ProgramSpec, me: Hello, formerly_own: Collection[str]) -> None:
+    def __init__(self, spec: ProgramSpec, me: Hello) -> None:
         self._me = me
         self._own = list(_own_parts(spec)) if CONSENSUS in me.digests else []
-        parts = _strong_parts(spec, formerly_own)
-        self._shared = [name for name in parts if _shares(me, name)]
 
     def rejection_reason(self, peer: Hello) -> str:
         """Return why a peer is rejected, or "" to admit it."""
-        if name := next((name for name in self._own if _shares(peer, name)), ""):
-            return _reason(name, peer, self._me)
-        if GUARDS_OWN_ROWS in peer.features:
-            return ""  # the peer makes the check above for its own tables
-        name = next((name for name in self._shared if not _shares(peer, name)), "")
-        return _reason(name, self._me, peer) if name else ""
+        name = next((name for name in self._own if _shares(peer, name)), "")
+        return _reason(name, peer, self._me) if name else ""
 
 
 def _shares(node: Hello, name: str) -> bool:
@@ -59,13 +49,3 @@ def _own_parts(spec: ProgramSpec) -> Iterator[str]:
         for slot in cell.soma_slots.values():
             if cell.soma_scale is None or not slot.shared:
                 yield slot_name(slot.table)
-
-
-def _strong_parts(spec: ProgramSpec, tables: Collection[str]) -> Iterator[str]:
-    """Yield the names of the digests with which a peer shares those of `tables` that are strong."""
-    for cell in spec.all_cells:
-        if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
-            if any(name in tables for name in row_tables_of(cell)):
-                yield scale_name(cell.soma_path)
-            slots = cell.soma_slots.values()
-            yield from (slot_name(slot.table) for slot in slots if slot.table in tables)

@@ -83,7 +83,7 @@ class Ledger:
         return [record.warning for record in self._with_rows() if record.warning]
 
 
-def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
+def set_aside_rows(spec: ProgramSpec, data: Path) -> Ledger:
     """Empty the newly shared tables of a closed directory. Raises SomaError or OSError."""
     ledger = Ledger(data)
     shared = {name for cell in spec.all_cells for name in shared_tables_of(cell)}
@@ -98,7 +98,7 @@ def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
     with closed_directory(data) as directory:
         _reject_own_files(spec, directory)
         old = _own_schema(directory)
-        if tables := list(_newly_shared(spec, directory, old, uses_etcd)):
+        if tables := list(_newly_shared(spec, directory, old)):
             # After a crash, the ledger may have tables that are still in place.
             known = {name for record in ledger.unmerged() for name in record.tables}
             if unarchived := [name for name in tables if name not in known]:
@@ -113,7 +113,7 @@ def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
 def _reject_own_files(spec: ProgramSpec, directory: ClosedDirectory) -> None:
     """Raise SomaError if a member's streamed files would become shared, since none are merged."""
     is_unmarked = directory.string(SYSTEM + KNOWN_TABLES, FILES) is None
-    is_shared = FILES in strong_tables_of(spec) and spec.manifest.etcd is None
+    is_shared = FILES in strong_tables_of(spec)
     if is_shared and is_unmarked and directory.is_member and directory.count(FILES):
         raise storage_error(
             "this member has streamed files of its own, which cannot be merged into strong memory:"
@@ -129,14 +129,14 @@ def _own_schema(directory: ClosedDirectory) -> Schema | None:
 
 
 def _newly_shared(
-    spec: ProgramSpec, directory: ClosedDirectory, old: Schema | None, uses_etcd: bool
+    spec: ProgramSpec, directory: ClosedDirectory, old: Schema | None
 ) -> Iterator[str]:
     """Yield the stored tables that the program shares, but that were never replicated here."""
     predates_marks = directory.count(RAFT_META) and not directory.count(SYSTEM + KNOWN_TABLES)
     if not directory.members or predates_marks:
         return  # a standalone or restored directory founds a cluster with all its rows
-    # Tables can also lack a mark because a standalone process has created them, or etcd has them.
-    needs_evidence = uses_etcd or not directory.is_member
+    # Tables can also lack a mark because a standalone process has created them.
+    needs_evidence = not directory.is_member
     for cell in spec.all_cells:
         unmarked = [
             name

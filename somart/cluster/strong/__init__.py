@@ -1,1 +1,1 @@
-"""Strongly consistent memory: transactions are ordered by Raft or etcd."""
+"""Strongly consistent memory: transactions are ordered by Raft."""

@@ -29,15 +29,16 @@ from ..eventual.remote_reads import Waiter
 from ..raft.errors import ConsensusFailure
 from ..raft.proposal import Proposal, TransactionId, TurnRequest
 from .commit_queue import StrongCommitQueue
-from .order_interface import EngineHost, Sequencer
+from .order_interface import EngineHost
 from .ordered_ids import CallIds, OrderedIds
 from .pending_writes import WHOLE, RowId, TransactionSet
+from .raft_driver import RaftSequencer
 from .reader import SnapshotReader
 from .tickets import Outcome, error_of, lacks_quorum, not_attempted_error
 
 _LOSSES_BEFORE_TURNS = 2
 _LOSSES_BEFORE_PAUSES = 4
-"""Turns do not help against nodes that ignore them, which older versions do."""
+"""Turns do not help against a node that has stopped waiting for its own."""
 _RUNS_BEFORE_TABLE_LOCK = 3
 """Reserving a whole table holds up unrelated writers, so it is the last resort."""
 
@@ -186,7 +187,7 @@ class Admission(AdmissionControl):
     def __init__(
         self,
         node: str,
-        sequencer: Sequencer,
+        sequencer: RaftSequencer,
         queue: StrongCommitQueue,
         host: EngineHost,
         clock: Clock,
@@ -236,7 +237,7 @@ class Admission(AdmissionControl):
 
     def speculates(self, plan: RunPlan) -> bool:
         """Return whether a run reads pending writes. It then cannot pass them on to anyone."""
-        return plan.atomic and not plan.read_only and self._sequencer.groups_commits
+        return plan.atomic and not plan.read_only
 
     def admits(self, plan: RunPlan) -> bool:
         """See `AdmissionControl.admits`."""
@@ -244,8 +245,6 @@ class Admission(AdmissionControl):
             return False
         if plan.read_only:
             return not self._was_outdated(plan)
-        if self._reserved and not self._sequencer.groups_commits:
-            return False  # in a task, a conflict leads straight to the row's queue
         return not self.turns.blocks(self._tables.get(plan.name, ()))
 
     async def admit(self, plan: RunPlan) -> None:
@@ -263,7 +262,7 @@ class Admission(AdmissionControl):
         # A `Busy` run has only met a pending write of this node, and waits for that below.
         if plan.conflicts and not isinstance(plan.conflict, Busy):
             await self._back_off(plan.conflicts)
-        if self._sequencer.groups_commits and not (plan.nested or plan.exclusive):
+        if not (plan.nested or plan.exclusive):
             await self._await_turn(plan, grant)
         if isinstance(plan.conflict, Busy) and (fence := self._halves.fence) is not None:
             await self._await_outcome(fence)
@@ -324,7 +323,7 @@ class Admission(AdmissionControl):
 
     async def _back_off(self, losses: int) -> None:
         """Back off for a random time up to a bound that doubles with each loss."""
-        if losses >= (_LOSSES_BEFORE_PAUSES if self._sequencer.groups_commits else 2):
+        if losses >= _LOSSES_BEFORE_PAUSES:
             import trio
 
             max_seconds = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**losses)

@@ -24,9 +24,10 @@ from ..raft.errors import ConsensusFailure
 from ..raft.keepalive import KEEPALIVE_ROWS
 from ..raft.replicated_state import DEPOSED, CommandOutcome
 from .local_half import LocalHalves, merge_local_writes
-from .order_interface import EngineHost, Sequencer
+from .order_interface import EngineHost
 from .pending_transaction import PendingTransaction, merged_proposal
 from .pending_writes import PendingWrites, TransactionSet
+from .raft_driver import RaftSequencer
 from .tickets import error_of, lacks_quorum, not_attempted_error
 
 Group = list[PendingTransaction]
@@ -39,7 +40,7 @@ _MAX_PROPOSALS = 3
 class StrongCommitQueue:
     """Takes this node's transactions through the sequencer, in groups."""
 
-    def __init__(self, sequencer: Sequencer, halves: LocalHalves, host: EngineHost) -> None:
+    def __init__(self, sequencer: RaftSequencer, halves: LocalHalves, host: EngineHost) -> None:
         self._sequencer = sequencer
         self.halves = halves
         self._host = host
@@ -91,8 +92,8 @@ class StrongCommitQueue:
                 if (conflict := self._conflict(transaction, failures)) is not None:
                     failures[transaction] = conflict
                     continue
-                # A proposal has room for only one tick, and etcd cannot merge transactions.
-                alone = transaction.tick is not None or not self._sequencer.groups_commits
+                # A proposal has room for only one tick.
+                alone = transaction.tick is not None
                 size += transaction.size
                 rows += len(transaction.rows) + len(transaction.keys)
                 if taken and (alone or size > limits.GROUP_BYTES or rows > limits.GROUP_ROWS):
@@ -124,8 +125,6 @@ class StrongCommitQueue:
             if isinstance(failure := failures.get(source), Conflict):
                 return Conflict(failure.table)
         sequencer = self._sequencer
-        if not sequencer.groups_commits:
-            return transaction.reads.conflict() if transaction.needs_quorum else None
         changes = sequencer.changes_since(transaction.at)
         # Beyond the conflict window, nothing shows that the reads are still valid.
         if changes is None:

@@ -28,8 +28,8 @@ from ..eventual.replicated_memory import ReplicatedStore
 from ..raft.errors import ConsensusFailure
 from ..raft.proposal import Proposal, Row, TransactionId
 from ..raft.replicated_state import CommandOutcome
-from .order_interface import Sequencer
 from .pending_transaction import RowKey
+from .raft_driver import RaftSequencer
 from .tables import row_of
 from .tickets import Outcome, error_of
 
@@ -50,7 +50,7 @@ class LocalHalves:
     """Commits the local writes of this node's groups. Call `open` once the tables are usable."""
 
     def __init__(
-        self, sequencer: Sequencer, shared: ReplicatedStore, local: StandaloneEngine
+        self, sequencer: RaftSequencer, shared: ReplicatedStore, local: StandaloneEngine
     ) -> None:
         self._sequencer = sequencer
         self._shared = shared

@@ -1,9 +1,9 @@
 """The id counters in the Raft log, and their handover from the allocator (design/consensus.md).
 
-A lone member, and a cluster with members of Soma 0.5 or earlier, take ids from the allocator's
-blocks. Once there are several members and all can use the log, the allocator durably *retires* each
-counter of a strong cell, and then moves the log's counter past the last id that it has granted. So
-the two never issue the same id, whichever members have heard of the handover.
+A lone member takes ids from the allocator's blocks. Once there are several members, the allocator
+durably *retires* each counter of a strong cell, and then moves the log's counter past the last id
+that it has granted. So the two never issue the same id, whichever members have heard of the
+handover.
 """
 
 from __future__ import annotations
@@ -78,8 +78,7 @@ class LogIds:
         service = self._log.service
         if service is None or service.is_alone or self._allocator.highest(name) is None:
             return False
-        members = service.raft.configuration.members()
-        return bool(members) and all(member in service.ordered_id_members for member in members)
+        return bool(service.raft.configuration.members())
 
     def reserve_ids(self, counter: str, count: int, done: Reserved) -> None:
         """See `IdSequence.reserve_ids`."""

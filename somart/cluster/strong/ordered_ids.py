@@ -30,7 +30,7 @@ _GROWTH = 3
 
 
 class IdSequence(Protocol):
-    """The counters that all nodes agree on: those of the Raft log, or of etcd."""
+    """The counters that all nodes agree on."""
 
     def orders_ids(self, counter: str) -> bool:
         """Return whether a counter's ids come from here, and no longer from blocks."""

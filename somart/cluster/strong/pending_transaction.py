@@ -25,7 +25,8 @@ from ..raft.proposal import (
     TransactionId,
 )
 from ..raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
-from .order_interface import ProposalBuilder, Sequencer
+from .order_interface import ProposalBuilder
+from .raft_driver import RaftSequencer
 from .tables import row_of
 from .tickets import Outcome, too_many_rows
 
@@ -106,7 +107,7 @@ class PendingTransaction:
         """Whether it writes any memory that is not strong."""
         return not all(table.strong for table in self.writes)
 
-    def encode_reads(self, with_ranges: bool) -> None:
+    def encode_reads(self) -> None:
         """List the strong reads. A range that cannot be listed counts as a read of its tables."""
         reads = self.reads
         remaining_keys = limits.SPAN_KEYS
@@ -114,9 +115,7 @@ class PendingTransaction:
             if not (strong := [table for table in part.tables if table.strong]):
                 continue
             span = part.span()
-            fits = (
-                with_ranges and len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
-            )
+            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
             if span and fits and len(span.seen) <= remaining_keys and _has_small_bounds(span):
                 self.spans.append(span)
                 remaining_keys -= len(span.seen)
@@ -128,7 +127,7 @@ class PendingTransaction:
             self.shapes = tuple(table.name for table in reads.shapes if table.strong)
             self.wholes = tuple(table.name for table in reads.wholes if table.strong)
 
-    def encode_writes(self, sequencer: Sequencer) -> None:
+    def encode_writes(self, sequencer: RaftSequencer) -> None:
         """Fill `rows`, `steps` and `size` from the strong writes.
 
         `table.beside` is the transition history of a state machine's table, and None for a slot.
@@ -180,7 +179,7 @@ class PendingTransaction:
 
 def merged_proposal(
     group: Sequence[PendingTransaction],
-    sequencer: Sequencer,
+    sequencer: RaftSequencer,
     marker: tuple[RowKey, Row] | None = None,
 ) -> ProposalBuilder:
     """Return one proposal with the effect of a group's transactions in their order.
@@ -206,7 +205,7 @@ def merged_proposal(
     events = tuple(event for transaction in group for event in transaction.events)
     parts = sequencer.revision, tuple(keys), shapes, wholes, writes, group[0].tick, events
     # Only a `RangeProposal` may shrink the conflict window, so large writes use one too.
-    ranged = bool(spans) or (len(writes) > FEW_WRITES and sequencer.supports_range_reads())
+    ranged = bool(spans) or len(writes) > FEW_WRITES
 
     def make(transaction_id: TransactionId, oldest: int) -> Proposal:
         if ranged:

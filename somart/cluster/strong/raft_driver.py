@@ -68,9 +68,10 @@ class QuorumStatus(Protocol):
 
 
 class RaftSequencer:
-    """This node's member of the Raft group, as a `Sequencer`. `start` gives it its group."""
+    """This node's member of the Raft group, which orders transactions and reads.
 
-    carries_events = groups_commits = True
+    Only the log changes `tables`. `start` gives it its group.
+    """
 
     def __init__(
         self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, host: EngineHost
@@ -121,7 +122,7 @@ class RaftSequencer:
         if self.service is not None:
             self.service.abandon(reason)
 
-    # --- Sequencer interface ----------------------------------------------------------------------
+    # --- ordering ---------------------------------------------------------------------------------
 
     @property
     def revision(self) -> int:
@@ -133,52 +134,35 @@ class RaftSequencer:
         if (service := self.service) is None:
             return None
         raft = service.raft
-        return ScheduleFence(
-            service.state.ticks, service.is_ready_leader, raft.term, raft.leader or ""
-        )
+        return ScheduleFence(service.state.ticks, service.is_ready_leader, raft.term)
 
     def unavailable_reason(self) -> str:
-        """See `Sequencer.unavailable_reason`."""
+        """Return why the log can take no requests at all, or "" if it can."""
         if self.service is None:
             return "this node is not a member of a cluster yet"
         return self._halted
 
     def rejection(self) -> str:
-        """See `Sequencer.rejection`."""
+        """Return why writes are rejected now, or "" if they are accepted."""
         if self.service is None or self._quorum is None or self._halted:
             return self.unavailable_reason()
         why = self.stalled() or self._quorum.rejection
         return f"no quorum: {why}" if why else ""
 
-    def has_unscoped_members(self) -> bool:
-        """Return whether a member of version 0.1.0 may look up idempotency records."""
-        if (service := self.service) is None:
-            return False
-        return any(
-            member in service.unscoped_members for member in service.raft.configuration.members()
-        )
-
-    def supports_range_reads(self) -> bool:
-        """Return whether all members can apply range reads. During an upgrade some cannot."""
-        if (service := self.service) is None:
-            return False
-        members = service.raft.configuration.members()
-        return bool(members) and all(member in service.range_read_members for member in members)
-
     def propose(
         self, make: Callable[[TransactionId, int], Command], done: ProposalCallback
     ) -> None:
-        """See `Sequencer.propose`."""
+        """Propose the result of `make`, and later call `done`. Raises ConsensusFailure."""
         assert self.service is not None
         self.service.propose(make, done, self._clock.monotonic())
 
     def read(self, ready: ReadCallback) -> None:
-        """See `Sequencer.read`."""
+        """Call `ready` once everything acknowledged before now is applied on this node."""
         assert self.service is not None
         self.service.read(ready, self._clock.monotonic())
 
     def changes_since(self, revision: int) -> list[RevisionChange] | None:
-        """See `Sequencer.changes_since`."""
+        """Return the changes applied after a revision, or None if they are not all known."""
         return [] if self.service is None else self.service.state.changes_since(revision)
 
     def overdue(self, table: Table) -> list[Key]:
@@ -190,9 +174,9 @@ class RaftSequencer:
 
     # --- tables ----------------------------------------------------------------------------------
 
-    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+    def table(self, name: str, rules: SlotRules, log: bool) -> Table:
         """Declare a strong table. It is always durable, since a Raft member must not lose data."""
-        table = local.table(name, replace(rules, persistent=True), log, ahead=self)
+        table = self._local.table(name, replace(rules, persistent=True), log, ahead=self)
         self.tables.add(table)
         table.many = KEEPALIVE_ROWS
         table.on_many = self._keep_alive if is_history(name) else self._check_row_limit
@@ -275,7 +259,7 @@ class RaftSequencer:
         return table
 
     def unfamiliar_encrypted_tables(self) -> list[str]:
-        """Return the encrypted tables that a peer may not declare. Soma 0.6 lacks the histories."""
+        """Return the encrypted tables that a peer may not declare, which includes histories."""
         encrypted = (name for name, table in self.tables.tables.items() if table.rules.encrypted)
         return sorted(self.kept_encrypted.union(filter(is_history, encrypted)))
 

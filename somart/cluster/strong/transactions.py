@@ -35,10 +35,11 @@ from .admission import Admission
 from .commit_queue import StrongCommitQueue
 from .local_half import INTENT, LocalHalves
 from .log_bypass import LogBypass
-from .order_interface import EngineHost, Sequencer
+from .order_interface import EngineHost
 from .ordered_ids import OrderedIds
 from .pending_transaction import PendingTransaction
 from .pending_writes import WHOLE
+from .raft_driver import RaftSequencer
 from .reader import NodeReader, SnapshotReader
 from .tickets import Outcome, Tickets, error_of
 
@@ -54,7 +55,7 @@ class StrongCommitter:
 
     def __init__(
         self,
-        sequencer: Sequencer,
+        sequencer: RaftSequencer,
         shared: ReplicatedStore,
         local: StandaloneEngine,
         host: EngineHost,
@@ -167,7 +168,7 @@ class StrongCommitter:
             return self._shared.commit(LocalCommit(reader.root, writes))
         pending_transaction = self._pending_transaction(reader, writes, sources)
         pending_transaction.tick = tick
-        if proposes and transaction.events and self._sequencer.carries_events:
+        if proposes and transaction.events:
             transaction.events_replicated = True
             forms = (event.wire_form for event in transaction.events)
             pending_transaction.events = tuple(
@@ -264,7 +265,7 @@ class StrongCommitter:
         transaction = PendingTransaction(reader.reads, others, self._sequencer.revision)
         transaction.sources = sources
         transaction.encode_writes(self._sequencer)
-        transaction.encode_reads(self._sequencer.supports_range_reads())
+        transaction.encode_reads()
         if transaction.has_local_writes:
             if self.halves.in_doubt:
                 raise self._blocked_by_doubt()

@@ -61,7 +61,7 @@ class RestoreSummary:
     stale: bool = False
     """True if no quorum confirmed that the node had all acknowledged writes to strong memory."""
     lacks_strong: bool = False
-    """True if the node had strong memory in etcd, which a backup does not contain."""
+    """True if its node, of Soma 0.8 or older, had strong memory in etcd, which it lacks."""
 
 
 class BackupReader:

@@ -219,7 +219,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if machine.shared:
             name = machine.table
             found[name] = Placement(cell.soma_path, scale.consistency)
-            if scale.consistency == STRONG:  # for etcd; otherwise sent with the state
+            if scale.consistency == STRONG:  # on PostgreSQL, or from a restore
                 found[name + HISTORY] = found[name]
             if timed_states(cell, machine):
                 found[name + SINCE] = found[name]

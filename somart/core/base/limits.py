@@ -114,7 +114,7 @@ PROGRESS_BUFFER_BYTES = 512 * 1024
 """Unstored events, or their size, at which `progress` waits. A follower reads as many events."""
 
 PROGRESS_BATCH = 48
-"""Events per commit. Each may also delete one, and etcd allows 128 operations by default."""
+"""Events per commit. Each may also delete one."""
 
 PROGRESS_PAUSE_SECONDS = 0.02
 """The pause after a batch of progress, so that a fast job does not commit each token by itself."""
@@ -218,7 +218,7 @@ RUN_STATE_CHARS = 64_000_000
 RUN_PART_CHARS = 200_000
 RUN_PARTS_DELETED = 16
 """The size of the parts in which that state is stored, one per transaction, and the number of parts
-deleted per transaction. Both fit etcd's default limits.
+deleted per transaction.
 """
 
 RUNS_AT_ONCE = 100
@@ -238,8 +238,7 @@ STATE_TIMEOUT_RETRIES = 10_000
 """
 
 ARRIVALS_PER_BACKFILL = 100
-"""Entities whose arrival in a state is recorded per transaction, which fits etcd's default
-limit."""
+"""Entities whose arrival in a state is recorded per transaction."""
 
 STAY_CHANGES = 50_000
 """Changed entities that a state timeout remembers between two runs, before it walks its index
@@ -290,7 +289,7 @@ STRONG_BYTES_WITH_HISTORY = 48 * 1024 * 1024
 
 REPLICATED_BYTES = 48 * 1024 * 1024
 """Maximum bytes that a transaction on eventual or causal memory may replicate. It travels in one
-message of at most 64 MiB, and older versions support nothing else.
+message of at most 64 MiB.
 """
 
 SMALLER_STEPS = "write it in steps, by `each 1000 item in items { … }`"
@@ -330,7 +329,7 @@ GROWN_ROWS = 10_000
 """The rows of a slot that may wait to have their versions counted. Others are sampled again."""
 VERSION_STEP_ROWS = 40
 VERSION_STEP_BYTES = 256 * 1024
-"""The versions that one transaction moves or removes. etcd allows 128 operations and 1.5 MiB."""
+"""The versions that one transaction moves or removes."""
 VERSION_EXPIRY_MS = 86_400_000
 VERSION_SCAN_KEYS = 1_000
 VERSION_PAUSE_SECONDS = 0.1
@@ -930,8 +929,6 @@ EDITS_RECORDED = 1_000
 EDIT_CHARS = 262_144
 """The rows and characters recorded for an operator's transaction, which must still fit a commit."""
 
-EDITED_ROWS_ON_ETCD = 100
-"""Its rows and records together, where a transaction has at most 128 operations."""
 
 EDIT_RETENTION_MS = 365 * 86_400_000
 """How long the record of an operator's write is kept."""
@@ -1195,7 +1192,7 @@ MIGRATION_LOG_SECONDS = 5.0
 """The interval between two lines about a migration's progress."""
 
 FILE_BATCH_CHUNKS = 4
-"""The chunks of a streamed file in one transaction. In Base64 they fit in one request to etcd."""
+"""The chunks of a streamed file in one transaction."""
 FILE_DELETED_CHUNKS = 64
 """The chunks that one transaction deletes, so that other commits do not wait long."""
 FILE_CACHE_BYTES = 4 * 1024 * 1024
@@ -1207,7 +1204,7 @@ PYTHON_STREAM_BYTES = 512 * 1024
 FILE_LOADED_BYTES = 64 * 1024 * 1024
 """The largest streamed file whose `content` a handler can read into memory."""
 FILE_REPLICATED_BYTES = 64 * 1024 * 1024
-"""The largest file under Raft or etcd, whose log has a copy of it until the next compaction."""
+"""The largest file under Raft, whose log has a copy of it until the next compaction."""
 FILE_LEASE_MS = 60_000
 """How long other nodes keep the chunks of an upload whose node has stopped."""
 FILE_POLL_SECONDS = 0.5

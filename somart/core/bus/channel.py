@@ -25,7 +25,7 @@ from ..protocols.wire.handshake import (
     Hello,
     Judge,
 )
-from ..protocols.wire.large_message_queue import LargeMessageQueue
+from ..protocols.wire.large_message_queue import WHOLE_BYTES, LargeMessageQueue
 from ..protocols.wire.messages import Message
 from ..protocols.wire.transport_security import BusSecurity
 
@@ -91,7 +91,7 @@ class Channel:
         self._reader = reader
         self._writer = FrameWriter(config.frame_bytes, keys.sending if keys else None)
         self._config = config
-        self._held = LargeMessageQueue(self._writer, handshake.fragmentation)
+        self._held = LargeMessageQueue(self._writer)
         self._most_frames = config.queue_frames
         self._most_bytes = config.queue_bytes
         self._frames: deque[bytes] = deque()
@@ -130,7 +130,7 @@ class Channel:
         ):
             return 0
         body = self._writer.body(message)
-        if len(body) > self._held.most:
+        if len(body) > WHOLE_BYTES:
             return self._held.add(body)
         data = self._writer.seal(body, message)
         frames.append(data)

@@ -26,7 +26,7 @@ BATCH_BYTES = limits.FILE_BATCH_CHUNKS * CHUNK_BYTES
 
 _SCOPE: ContextVar[FileScope | None] = ContextVar("somart_file_scope", default=None)
 _REPLICATED = (
-    f"the file is too large: under Raft or etcd, a file can have {limits.FILE_REPLICATED_BYTES}"
+    f"the file is too large: under Raft, a file can have {limits.FILE_REPLICATED_BYTES}"
     " bytes; larger ones need PostgreSQL, or a program without `scale`"
 )
 _NOT_STREAMED = (

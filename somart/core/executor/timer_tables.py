@@ -22,7 +22,7 @@ def timer_tables(app: OperatedHost, cell: Cell) -> dict[str, SlotRules]:
     """Return the names and rules of the tables that a cell's timers need."""
     # The store decides whether a cell's tables are strong: on PostgreSQL they all are.
     strong = app.engine.fences and app.operator_actions.tables[cell].strong
-    # A run holds values of the cell's slots. etcd rejects encrypted tables, but allows local slots.
+    # A run holds values of the cell's slots.
     slots = (slot for slot in cell.soma_slots.values() if slot.shared or not strong)
     encrypted = any(rules_of(slot.props).encrypted for slot in slots)
     found = {cell.soma_path + RUNS: SlotRules(persistent=app.persistent, encrypted=encrypted)}
@@ -36,9 +36,8 @@ def timer_tables(app: OperatedHost, cell: Cell) -> dict[str, SlotRules]:
 def runs_table(app: OperatedHost, cell: Cell) -> str:
     """Return the name of the table that holds the progress of a cell's `each` loops.
 
-    A node of version 0.1 drops its link when it receives a write to an `eventual` or `causal` table
-    that it lacks. Such a cell therefore uses its table of due times if it can, and otherwise a
-    table that stays on the node.
+    An `eventual` or `causal` cell uses its table of due times if it can, and otherwise a table that
+    stays on the node.
     """
     tables, own, due = timer_tables(app, cell), cell.soma_path + RUNS, due_table(cell.soma_path)
     scale = type(cell).soma_scale

@@ -207,8 +207,6 @@ class JobDispatcher:
         for table, maintenance in self._maintenances.items():
             maintenance.lease.state = state
             await self._read(table, maintenance.ledger.update)
-            if ownership is not None and maintenance.observe_leader(ownership.leader()):
-                self._search_again()
         for table, feed in self._feeds.items():
             if self._follows(table):
                 await self._read(table, feed.update)

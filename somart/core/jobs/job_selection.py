@@ -91,9 +91,6 @@ class JobOwnership(Protocol):
     def is_sole(self) -> bool:
         """Return whether this node is the only member, and already owns every job."""
 
-    def leader(self) -> str:
-        """Return the id of the node that orders strong transactions, or "" if none is known."""
-
     def owns_job(self, owner: Cell, stored_by: str, is_paused: Callable[[str], bool]) -> bool:
         """Return whether this node may run a job of cell `owner` that `stored_by` has enqueued.
 
@@ -236,9 +233,7 @@ class OutboxSelection:
         )
         if not job.is_limited:
             return schedule(due, delay=self.maintenance.monitor.delay_of(ref))
-        first = self.maintenance.limits_start_at
-        if self._ownership is not None:
-            first = max(first, self._ownership.limits_start_at(self.owner))
+        first = 0 if self._ownership is None else self._ownership.limits_start_at(self.owner)
         limited = job.by, policy.at_once, policy.rate, policy.per
         return schedule(max(due, first), *limited, order=_order_of(job))
 

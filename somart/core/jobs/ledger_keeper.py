@@ -32,13 +32,11 @@ class LedgerMaintenance:
         self.monitor = RunnerMonitor(app, ledger, self.lease.id)
         self.finished_elsewhere: dict[JobRef, None] = {}
         """Jobs that are gone, but whose retry state this node still stores."""
-        self._leader_takes_all = False
-        self.limits_start_at = 0
 
     @property
     def may_claim(self) -> bool:
         """Whether this node takes part in running the ledger's jobs."""
-        return self.lease.state == ACCEPTING and not self._leader_takes_all
+        return self.lease.state == ACCEPTING
 
     @property
     def awaits_deadline(self) -> bool:
@@ -46,20 +44,6 @@ class LedgerMaintenance:
         runners = self.ledger.runners.values()
         is_doubtful = any(row.challenged or row.state == STOPPED for row in runners)
         return is_doubtful or bool(self.ledger.attempts)
-
-    def observe_leader(self, leader: str) -> bool:
-        """Note the cluster's leader, and return whether `may_claim` has changed.
-
-        A leader of version 0.1 runs all strong jobs without claiming them, and never registers. It
-        takes a moment to stop its jobs with limits after it is replaced.
-        """
-        if not leader or not self.ledger.is_shared:
-            return False
-        registered = {self._app.node, *(row.node for row in self.ledger.runners.values())}
-        before, self._leader_takes_all = self._leader_takes_all, leader not in registered
-        if before and not self._leader_takes_all:
-            self.limits_start_at = self._app.engine.clock() + limits.TAKE_OVER_MS
-        return before != self._leader_takes_all
 
     def duties(
         self,

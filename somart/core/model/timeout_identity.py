@@ -18,7 +18,7 @@ been tried, and `blocks` all that existed then. Soma 0.3 writes only `runs`.
 """
 
 _ALIAS = "alias"
-"""The digest of a key that is only kept for the nodes of Soma 0.3."""
+"""The digest of a key that releases up to 0.8 have stored only for the nodes of Soma 0.3."""
 
 
 def keyed_timeouts(path: str, state: str, timeouts: Iterable[TimerInfo]) -> dict[str, TimerInfo]:
@@ -62,8 +62,6 @@ class TimeoutMarks:
     def __init__(self, timeouts: Mapping[str, TimerInfo]) -> None:
         self._timeouts = timeouts
         self._blocks = {key: info.digest for key, info in timeouts.items()}
-        self._aliases: dict[str, str] = {}
-        """The current key for each that Soma 0.3 has used. Such a node may return."""
 
     def runs(self, stay: Stay) -> Mapping[str, list[int]]:
         """Return the `runs` of a stay under the current keys."""
@@ -76,7 +74,6 @@ class TimeoutMarks:
         runs |= {key: stored[key] for key in unknown if key in self._blocks}
         for key in (key for key in unknown if key not in self._blocks):
             if heir := self._nearest(key):
-                self._aliases[key] = heir
                 runs.setdefault(heir, stored[key])
         return runs
 
@@ -94,9 +91,6 @@ class TimeoutMarks:
             was: digest for was, digest in stay.get("blocks", {}).items() if was not in continued
         }
         runs |= {was: stay["runs"][was] for was in blocks if was in stay["runs"]}
-        for alias, heir in self._aliases.items():
-            if heir in runs:
-                runs[alias], blocks[alias] = runs[heir], _ALIAS
         return {**stay, "runs": runs, "blocks": blocks | self._blocks}
 
 

@@ -123,10 +123,6 @@ async def _open_app(
             async with storage.running(app, is_member=timers):
                 yield app
         return
-    if spec.manifest.etcd is not None and storage.data_dir is not None:
-        raise SomaError(
-            "this program stores its data in etcd: start it as a node and call it over HTTP"
-        )
     storage.notify = log_line
     with create_app(spec, storage) as app:
         await storage.load()

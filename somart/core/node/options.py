@@ -23,7 +23,6 @@ from ..protocols.wire.cluster_options import (
     cluster_options_of,
 )
 from .database_url import CONNECTIONS_VARIABLE, VARIABLE, DatabaseUrl, connections_of
-from .etcd_options import EtcdOptions, etcd_options_of
 from .hosting_platform import add_platform_argument, apply_platform, ignored_variables
 
 T = TypeVar("T")
@@ -59,7 +58,6 @@ class ServeOptions:
     """The address of `metrics_port`, if it is not `host`."""
     limits: ServeLimits = field(default=DEFAULT_LIMITS)
     cluster: ClusterOptions = field(default_factory=ClusterOptions)
-    etcd: EtcdOptions | None = None
     log_format: str = TEXT
     log_file: Path | None = None
     database: DatabaseUrl | None = None
@@ -259,10 +257,15 @@ def options_of(
     Exits with status 2 on a usage error.
     """
     manifest = manifest or ManifestSpec()
+    if os.environ.get("SOMA_ETCD_ENDPOINTS"):
+        parser.error(
+            "SOMA_ETCD_ENDPOINTS is set, but this version does not support etcd: run "
+            "`soma backup-etcd`, restore that backup, and unset the variable"
+        )
     apply_platform(parser, parsed)
     defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
     port = _first(parsed.port, defaults.port, DEFAULT_PORT)
-    database = _database(parser, parsed, manifest)
+    database = _database(parser, parsed)
     if database is not None:
         seeds = ()  # the same package may also run as a cluster of embedded nodes
     options = ServeOptions(
@@ -280,7 +283,6 @@ def options_of(
         metrics_host=parsed.metrics_host,
         limits=limits_of(defaults),
         cluster=cluster_options_of(parser, parsed, os.environ, seeds, port, manifest.intervals),
-        etcd=_etcd(parser, manifest),
         log_format=_first(parsed.log_format, defaults.log_format, TEXT),
         log_file=parsed.log_file,
         database=database,
@@ -291,7 +293,7 @@ def options_of(
         ignored_variables=dict(ignored_variables(parsed, database)),
         jobs=_job_switch(parser, parsed),
     )
-    if options.fresh and (database or options.etcd or options.cluster.join):
+    if options.fresh and (database or options.cluster.join):
         parser.error(
             "--fresh is for a single node: other nodes share a database's or cluster's data"
         )
@@ -342,9 +344,7 @@ def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:
     return Path(name) if name else None
 
 
-def _database(
-    parser: argparse.ArgumentParser, parsed: argparse.Namespace, manifest: ManifestSpec
-) -> DatabaseUrl | None:
+def _database(parser: argparse.ArgumentParser, parsed: argparse.Namespace) -> DatabaseUrl | None:
     """Return the database, and reject the options that contradict its presence or absence."""
     try:
         database = database_of(parsed.database)
@@ -369,10 +369,6 @@ def _database(
             f"{unusable[0]} cannot be combined with {source}: nodes on PostgreSQL have no bus, "
             "and all that use the same database form one cluster"
         )
-    if manifest.etcd is not None:
-        parser.error(
-            f"{source} cannot be combined with etcd: remove it from [cluster] in soma.toml"
-        )
     return database
 
 
@@ -381,13 +377,6 @@ def _job_switch(parser: argparse.ArgumentParser, found: argparse.Namespace) -> J
         return JobSwitch.of(os.environ, found.role, found.pause_jobs)
     except ValueError as error:
         parser.error(str(error))
-
-
-def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOptions | None:
-    try:
-        return None if manifest.etcd is None else etcd_options_of(manifest.etcd, os.environ)
-    except ValueError as error:
-        parser.error(f"[cluster] in soma.toml: {error}")
 
 
 def _node_id(parser: argparse.ArgumentParser, given: str | None) -> str | None:

@@ -34,9 +34,9 @@ def replicas_of(spec: ProgramSpec) -> int:
 def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
     """Return whether the node runs in cluster mode.
 
-    It does if it has seeds, several replicas, etcd, or the data directory of a member.
+    It does if it has seeds, several replicas, or the data directory of a member.
     """
-    wanted = bool(options.cluster.join) or replicas_of(spec) > 1 or options.etcd is not None
+    wanted = bool(options.cluster.join) or replicas_of(spec) > 1
     return wanted or (options.data / ID_FILE).exists()
 
 

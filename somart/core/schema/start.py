@@ -130,5 +130,5 @@ async def _run_once(deploy: Deploy, app: App, hook: StartHook | None) -> None:
         ):
             return await deploy.prepare(hook)
         check.repeat_warnings()
-    except SomaError as error:
+    except SomaError:
         raise

@@ -51,8 +51,6 @@ class WorkflowHost(Host, Protocol):
     policies: Policies | None
     rules: Rules | None
 
-    def has_other_versions(self) -> bool: ...
-
 
 class Registry(Protocol):
     """What concerns all workflows of an app. See `Workflows`."""
@@ -309,9 +307,6 @@ class Workflow:
         """Stop the attempts of a run's step. Return the number of parts that will never report."""
         step, cause = self.step_of(run), CURRENT.get().cause
         assert step is not None
-        if not self._record(run).step and self._app.has_other_versions():
-            # Its old node would ignore the mark, or delete the withdrawn job.
-            raise refused(503, "an old node may continue this run: retry once they have stopped")
         if cause is not None and cause.handler == BY_HAND:
             self._note_failure(run, f"aborted by {cause.by}")
         else:
@@ -456,7 +451,7 @@ class Workflow:
         self._prefetch(run)
         if self._record(run).has_parts and (step := self.step_of(run)):
             self._fan_out(run).report(index, [result, error], pending, self._stored_call(step))
-        elif result is not None:  # where a node of version 0.4 looks for it
+        elif result is not None:  # a step that version 0.4 has entered
             self._slot("parts").set([run, index], result)
 
     def results(self, run: Value, count: int) -> list[Value]:

@@ -347,11 +347,6 @@ def _reached_by(node: str, report: str) -> list[str]:
     found = json.loads(report or '{"sharded": true, "reaches": []}')
     if not found.get("sharded"):  # it does not read the placement, and would miss rows
         raise SomaError(f"node '{node}' runs a program without `shard`: upgrade or stop it first")
-    if "reaches" not in found:
-        raise SomaError(
-            f"node '{node}' runs Soma 0.2, which does not report the databases that it reaches: "
-            "upgrade or stop it first"
-        )
     return list(found["reaches"])
 
 

@@ -50,8 +50,7 @@ class EntityHistory:
         self._keep = rows.keep
         self.table: Table = rows.table
         self._backlog = HistoryBuffer(states.name, cell, rows.keep, rows.retention_ms, engine.clock)
-        if not states.rows_only:
-            states.beside = self._backlog
+        states.beside = self._backlog
 
     def entry(self, transaction: Overlay[TableHandle], move: Move) -> TableEntry:
         """Return the entry to write for an entity's transition.
@@ -60,7 +59,7 @@ class EntityHistory:
         """
         instance, state, now, _, _ = move
         states = self._states
-        if states.rows_only or self._keep < 1:
+        if self._keep < 1:
             return self._rows.append(transaction, move)
         if self._backlog.unread:
             self._backlog.ready()  # report any corruption to this call

@@ -33,7 +33,7 @@ from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import REMEDY, StorageHealth, damaged_error, storage_error
 from .encryption import SEALED, Cipher, check_key, load_key
-from .member_directory import reject_strong_member, reject_unapplied_log
+from .member_directory import reject_etcd_member, reject_strong_member, reject_unapplied_log
 from .row_checksums import (
     ADDED_OR_MISSING,
     CHANGED,
@@ -206,6 +206,8 @@ class Database:
                 self._connection.execute(f"PRAGMA {pragma}")
             self._connection.execute(f"PRAGMA cache_size = -{limits.DATABASE_CACHE_KIB}")
             known = self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
+            if known and self._role != "tool":
+                reject_etcd_member(self._connection, self.path.parent)
             if known and self._role == "standalone":
                 reject_strong_member(self._connection, self.path.parent)
                 reject_unapplied_log(self._connection, self.path.parent)

@@ -38,6 +38,19 @@ def other_members(connection: apsw.Connection, tables: dict[str, str]) -> list[s
     return sorted(str(key) for key, value in rows if key != "#me" and json.loads(str(value)))
 
 
+def reject_etcd_member(connection: apsw.Connection, folder: Path) -> None:
+    """Raise SomaError if the directory's node had its strong memory in etcd.
+
+    Only such a member has intents for strong memory, but neither a Raft log nor the stored schema.
+    """
+    tables = catalogue(connection).keys()
+    if {MEMBERS, "#intent"} <= tables and tables.isdisjoint((RAFT_META, "#schema")):
+        raise storage_error(
+            f"'{folder}' is the data directory of a node whose strong memory is in etcd, which "
+            "this version does not support: run `soma backup-etcd`, and restore that backup"
+        )
+
+
 def reject_strong_member(connection: apsw.Connection, folder: Path) -> None:
     """Raise SomaError if the directory has a Raft log that it shares with other members."""
     tables = catalogue(connection)

@@ -176,7 +176,6 @@ class Table:
         "provisional",
         "remote",
         "rng",
-        "rows_only",
         "rules",
         "shape",
         "state_counts",
@@ -224,8 +223,6 @@ class Table:
         self.remote = False
         self.merges_increments = False
         self.timed = rules.timed
-        self.rows_only = False
-        """Whether only its rows are replicated, without history lines."""
         self.beside: HistorySink | None = None
         """The history store for its entries, which are then `TransitionEntry` instances."""
         self._bind()

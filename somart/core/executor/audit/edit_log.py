@@ -86,7 +86,7 @@ class EditLog:
     async def record(self, author: Author) -> None:
         """Add the records for the writes of the current transaction to it."""
         transaction = CURRENT.get()
-        writes = list(islice(self.pending_writes(), self._most_records()))
+        writes = list(islice(self.pending_writes(), limits.EDITS_RECORDED))
         reads = [partial(view.get, transaction.base, key) for view, key, _ in writes]
         old_rows = await fetched(gather, reads)
         unrecorded = {view: _written_rows(view) for view in self.views.values()}
@@ -108,12 +108,6 @@ class EditLog:
         for view, rows in unrecorded.items():
             if rows:
                 self._store(view, None, now, author, {"action": BULK, "rows": rows, "fields": []})
-
-    def _most_records(self) -> int:
-        if self._app.spec.manifest.etcd is None:
-            return limits.EDITS_RECORDED
-        written = sum(len(pending.data) for pending in CURRENT.get().writes.values())
-        return max(0, limits.EDITED_ROWS_ON_ETCD - written)
 
     def _store(
         self, view: SlotView, key: str | None, at: int, author: Author, change: Record

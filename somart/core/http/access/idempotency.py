@@ -150,13 +150,9 @@ class IdempotencyStore:
         self,
         spec: ProgramSpec,
         engine: AnyStore,
-        upgrading: Callable[[], bool] | None = None,
         shared: bool = False,
     ) -> None:
-        """`upgrading` returns whether the cluster still has members of version 0.1.0. With
-        `shared`, all responses are stored in `#answers`.
-        """
-        self._upgrading = upgrading
+        """With `shared`, all responses are stored in `#answers`."""
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
         persistent = any(rules_of(slot.props).persistent for slot in slots)
         rules = SlotRules(persistent=persistent, ttl=RETENTION_MS)
@@ -261,13 +257,6 @@ class IdempotencyStore:
         now = self._engine.clock()
         table = self._table_for(transaction)
         transaction.write(table, identity.row, TableEntry(record, now, now + RETENTION_MS))
-        upgrading = table is self._strong and self._upgrading is not None and self._upgrading()
-        if upgrading and transaction.session is None:
-            # Otherwise a retry that reaches an old node would run the handler again.
-            legacy = [identity.legacy_fingerprint, *record[1:]]
-            transaction.write(
-                table, identity.legacy_row, TableEntry(legacy, now, now + RETENTION_MS)
-            )
 
     def _table_for(self, transaction: Transaction) -> TableHandle:
         """Return the table that commits together with the handler's other writes."""

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
+from ...base.version import VERSION
 from ...txn.outcomes.call_metrics import HandlerName, to_wall
 from .waiting_work import Delay, node_delays
 
@@ -90,7 +91,7 @@ def _is_shared(app: App, cell: Cell) -> bool:
 def encode_report(report: NodeReport) -> str:
     """Encode a report as JSON. Fields are named so that later versions can add more."""
     failures = [failure._asdict() for failure in report.troubles]
-    return json.dumps({**report._asdict(), "troubles": failures})
+    return json.dumps({**report._asdict(), "troubles": failures, "release": VERSION})
 
 
 def decode_report(text: str) -> NodeReport | None:

@@ -24,21 +24,15 @@ from typing import Annotated, Literal, NamedTuple
 from msgspec import Meta, MsgspecError, Struct, msgpack
 from msgspec.structs import replace
 
+from ...base.version import VERSION
 from .messages import Name, Text
 
 VERSIONS = (1, 1)
 """The oldest and newest supported protocol versions."""
 
-FRAGMENTATION = True
-"""Whether this release reassembles fragmented messages. Earlier releases with the same protocol
-version do not, and omit the flag from their hello.
-"""
 
 FEATURES = ("session keys", "encrypted tables", "guards own rows")
-"""What members do since 0.5.0: read `SessionKeys` and `EncryptedTables`, and reject a peer that
-shares their own rows.
-"""
-SESSION_KEYS, ENCRYPTED_TABLES, GUARDS_OWN_ROWS = FEATURES
+"""What members announce since Soma 0.5. Those of 0.8 use a feature only with a peer that does."""
 
 NONCE_BYTES = 32
 HANDSHAKE_BYTES = 64 * 1024
@@ -62,9 +56,9 @@ class Hello(Struct, frozen=True, array_like=True):
       (`bus/program_fingerprint.py`).
     * `cluster`, `seeks`: the name of its cluster, and the id of the member that it expects at the
       dialled address (`cluster/membership/cluster_id.py`). Both may be empty.
-    * `fragmentation`: whether it accepts fragmented messages (`FRAGMENTATION`), set by the
-      handshake.
+    * `fragmentation`: whether it accepts fragmented messages. The handshake sets it.
     * `features`: those of `FEATURES` that a member has.
+    * `release`: its version of Soma, which the handshake sets. Up to 0.8 it is empty.
     """
 
     role: Role
@@ -77,6 +71,7 @@ class Hello(Struct, frozen=True, array_like=True):
     seeks: Name = ""
     fragmentation: bool = False
     features: Annotated[tuple[Name, ...], Meta(max_length=64)] = ()
+    release: Name = ""
 
 
 class Opening(Struct, frozen=True, array_like=True, tag="SOMA"):
@@ -162,7 +157,7 @@ class Handshake:
     ) -> None:
         self.peer: Hello | None = None
         self.keys: SessionKeys | None = None
-        self._me = _encoder.encode(replace(me, fragmentation=FRAGMENTATION))
+        self._me = _encoder.encode(replace(me, fragmentation=True, release=VERSION))
         self._dials = dials
         self._secret = secret
         self._others = () if dials else tuple(others)
@@ -170,11 +165,6 @@ class Handshake:
         self._judge = judge
         self._exchanged: list[bytes] = []
         self._salt = b""
-
-    @property
-    def fragmentation(self) -> bool:
-        """Whether the peer accepts fragmented messages."""
-        return self.peer is not None and self.peer.fragmentation
 
     @property
     def done(self) -> bool:
@@ -225,7 +215,7 @@ class Handshake:
         if (wrong := self._proof_error(introduction.proof, "dialler")) is not None:
             raise HandshakeError(wrong, _encoder.encode(Refused(NOT_AUTHENTICATED)))
         peer = _decode_hello(introduction.hello)
-        if (unwelcome := self._judge(peer)) is not None:
+        if (unwelcome := self._rejection_reason(peer)) is not None:
             raise HandshakeError(unwelcome, _encoder.encode(Refused(unwelcome[:4096])))
         self._exchanged.append(self._me)
         self._finish(peer)
@@ -245,11 +235,14 @@ class Handshake:
         if (wrong := self._proof_error(welcome.proof, "acceptor")) is not None:
             raise HandshakeError(wrong)
         peer = _decode_hello(welcome.hello)
-        if (unwelcome := self._judge(peer)) is not None:
+        if (unwelcome := self._rejection_reason(peer)) is not None:
             raise HandshakeError(unwelcome)
         self._finish(peer)
 
     # --- both ------------------------------------------------------------------------------------
+
+    def _rejection_reason(self, peer: Hello) -> str | None:
+        return self._judge(peer) if peer.fragmentation else too_old(peer.id)
 
     def _encode_and_record(self, message: Opening | Challenge) -> bytes:
         body = _encoder.encode(message)
@@ -292,6 +285,14 @@ class Handshake:
             pair = (dialler, acceptor) if self._dials else (acceptor, dialler)
             self.keys = SessionKeys(*pair)
         self.peer = peer
+
+
+def too_old(peer: str) -> str:
+    """Return the reason for rejecting a peer of an unsupported release. Both sides log it."""
+    return (
+        f"'{peer}' runs a version of Soma that is too old for Soma {VERSION}: upgrade it to "
+        "Soma 0.8.0 first, or stop it"
+    )
 
 
 def _decode_hello(body: bytes) -> Hello:

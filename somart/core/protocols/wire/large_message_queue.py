@@ -7,7 +7,6 @@ other messages keep their order.
 
 from __future__ import annotations
 
-import sys
 from collections import deque
 
 from .frames import MESSAGE_BYTES, FrameWriter
@@ -50,12 +49,10 @@ _OVERTAKE = frozenset(
 class LargeMessageQueue:
     """The queued message bodies, of which the first may be partly sent.
 
-    A body larger than `most` must go through this queue. If the peer does not accept
-    `fragmentation`, none does.
+    A body larger than `WHOLE_BYTES` must go through this queue.
     """
 
-    def __init__(self, writer: FrameWriter, fragmentation: bool) -> None:
-        self.most = WHOLE_BYTES if fragmentation else sys.maxsize
+    def __init__(self, writer: FrameWriter) -> None:
         self.waiting = 0
         """The total size of the bodies after the first, which itself may be of any size."""
         self._writer = writer

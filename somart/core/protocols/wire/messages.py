@@ -126,7 +126,7 @@ class Write(_Message, frozen=True):
 
     `past` holds lines of an entity's history, which are replicated with its state: either all of
     them or, if `after` is set, those that the commit added to that version
-    (`replica_state.version_ordinal`). Older versions of Soma ignore both fields.
+    (`replica_state.version_ordinal`).
     """
 
     table: Name
@@ -234,8 +234,8 @@ ConditionWire = tuple[str, Literal["==", "<", "<=", ">", ">="], bool | int | flo
 class Search(_Message, frozen=True):
     """A request for up to `most` rows after the position `after`. See `ShardQuery`.
 
-    If there are `keys`, it requests their states instead, including tombstones. Only Soma 0.2 sends
-    `conditions` and `order`. `entries` is the text of an index with the bounds of a range.
+    If there are `keys`, it requests their states instead, including tombstones. `conditions` and
+    `order` are unused. `entries` is the text of an index with the bounds of a range.
     """
 
     conditions: list[ConditionWire]
@@ -254,7 +254,7 @@ class Found(_Message, frozen=True):
 
     `served` is a bitmap of the segments that the sender has searched. `through` is the last
     position that it has examined, or None if there are no more. `flags` has the type flags of the
-    index, and only Soma 0.2 uses `sorts`. If `indexed` is false, the table must be scanned.
+    index, and `sorts` is unused. If `indexed` is false, the table must be scanned.
     """
 
     served: Annotated[bytes, Meta(max_length=512)]
@@ -266,7 +266,7 @@ class Found(_Message, frozen=True):
 
 class Values(_Message, frozen=True, tag="EVENT _cluster_values"):
     """A paginated request for the entries of some segments. `what` is keys, values, len or digests.
-    `deleted` includes tombstones. `search` takes precedence over these; version 0.1.0 ignores it.
+    `deleted` includes tombstones. `search` takes precedence over these.
     """
 
     request: Count

@@ -92,7 +92,7 @@ class Append(_Message, frozen=True, tag="RAFT APPEND"):
     """An AppendEntries request for the entries after index `previous` with term `previous_term`.
 
     `round` is the leader's latest read round. `previous_checksum` is the checksum of the previous
-    entry; it is 0 once the logs are known to match, and in messages from older versions.
+    entry; it is 0 once the logs are known to match.
     """
 
     previous: int
@@ -211,12 +211,12 @@ class NotLeader(Struct, frozen=True, array_like=True, tag="RAFT NOT LEADER"):
 class RaftAnnouncement(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     """An announcement that the sender takes part in Raft. `sender` identifies its data directory.
 
-    * `remains_voter`: False if it is about to leave and should be demoted. None if it runs an older
-      version of Soma, whose leaders do not support that.
+    * `remains_voter`: False if it is about to leave and should be demoted.
     * `last`: its last log index, or -1 if not reported.
     * `known`: the index up to which the receiver once had all entries. If the receiver now lacks
       some, its data is an older copy (design/replicas.md).
-    * `spans`: whether it can apply proposals with range reads.
+    * `spans`, `scoped_keys` and `ordered_ids`: Soma 0.8 uses these features only with members that
+      announce them. Those up to Soma 0.5 omit the last.
     """
 
     sender: str
@@ -225,9 +225,7 @@ class RaftAnnouncement(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     known: int = 0
     spans: bool = False
     scoped_keys: bool = False
-    """Whether it scopes idempotency keys to their callers, as all versions after 0.1.0 do."""
     ordered_ids: bool = False
-    """Whether it can take the ids of strong cells from the log, as all versions after 0.5 do."""
 
 
 ServiceMessage = RaftMessage | Forward | NotLeader

@@ -138,7 +138,7 @@ class FileStore(LoopExtension):
 
     @property
     def is_replicated(self) -> bool:
-        """Whether chunks pass through the log of Raft or etcd, which limits their size."""
+        """Whether chunks pass through the Raft log, which limits their size."""
         return self.chunks.strong and getattr(self.chunks, "backend", "") != "postgresql"
 
     def state(self, file: str) -> FileState | None:

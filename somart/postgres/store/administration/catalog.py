@@ -18,9 +18,9 @@ from ....core.storage.indexes import Index, index_of
 from ....core.storage.value_codec import decode
 from ..batches.locks import table_lock
 from ..connections.connection import NO_TIME_LIMITS, Blocking
-from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
+from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, REVISION_5
 from ..layout.index_schema import REVISION_3, REVISION_6, TRIGGER, VALIDATION
-from ..layout.lock_schema import GATE, HAS_RELEASE_TRIGGER, RELEASE_TRIGGER, REVISION_7
+from ..layout.lock_schema import GATE, RELEASE_TRIGGER, REVISION_8
 from ..layout.meta import read_meta, write_meta
 from ..layout.schema import (
     ADVANCE_SEQUENCES,
@@ -47,7 +47,7 @@ RECEIPTS = "#receipts"
 IDENTITY = "shard"
 """The name in soma.meta of the identity by which the placement knows a database."""
 
-LAYOUTS = rf"""select name, id, {HAS_RELEASE_TRIGGER},
+LAYOUTS = r"""select name, id,
     exists (select from soma.indexes
         where not retired and machine_id is not null and t.id in (table_id, machine_id)),
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = t.id),
@@ -63,6 +63,10 @@ ADD_COMMITTER = """insert into soma.committers
 select id, 0, 0, now(), $2::bool from unnest(array[$1::bigint, -$1::bigint]) id
 on conflict (id) do update set pinned = excluded.pinned"""
 """Adds the rows of a process's two lanes. A commit may have added one, without pinning it."""
+
+_OLDER_NODES = """select name from soma.nodes
+where expires > soma.now() and (%s < 7 or report !~ '"delays"') order by name"""
+"""Soma 0.7 installs revision 7 when it starts, and the reports up to Soma 0.5 lack that field."""
 
 _SCHEMA_LOCK = 0x534E << 48
 
@@ -102,9 +106,10 @@ def upgrade_schema(connection: Blocking) -> None:
         _lock_schema(connection)
         meta = read_meta(connection)
         if (revision := int(meta.get("revision", 1))) < REVISION:
-            _reject_nodes_of_0_2(connection)
-            steps = REVISION_2, REVISION_3, VALIDATION + GATE, REVISION_5, REVISION_6, REVISION_7
+            _reject_older_nodes(connection, revision)
+            steps = REVISION_2, REVISION_3, VALIDATION + GATE, REVISION_5, REVISION_6
             connection.execute("".join(steps[revision - 1 :]).encode())
+            connection.execute(REVISION_8.encode())  # it replaces all of revision 7
             write_meta(connection, "revision", str(REVISION))
         ((instance,),) = connection.execute("select soma.instance()")
         if meta.get("sequences") != instance:
@@ -115,13 +120,13 @@ def upgrade_schema(connection: Blocking) -> None:
         connection.execute(RELEASE_TRIGGER.encode())
 
 
-def _reject_nodes_of_0_2(connection: Blocking) -> None:
-    """Raise SomaError if a node is alive whose indexes the upgrade would remove."""
-    if names := [f"'{name}'" for (name,) in connection.execute(NODES_OF_0_2)]:
+def _reject_older_nodes(connection: Blocking, revision: int) -> None:
+    """Raise SomaError if a node is alive whose commits would fail after the upgrade."""
+    if names := [f"'{name}'" for (name,) in connection.execute(_OLDER_NODES, (revision,))]:
         raise SomaError(
-            f"the database is in use by Soma 0.2 (on {', '.join(names)}), which cannot run beside "
-            "this version: stop those nodes and start this one 5 s later, or upgrade them to "
-            "Soma 0.5 first"
+            f"the database is in use by Soma 0.6 or older (on {', '.join(names)}), which cannot "
+            "run beside this version: upgrade those nodes to Soma 0.8.0 first, or stop them and "
+            "start this one 5 s later"
         )
 
 
@@ -247,10 +252,9 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
 
 def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
     """Take over the result of `LAYOUTS`. It can be older than the last one, after a failover."""
-    for name, table_id, has_release_gate, has_states, size, indexes in rows:
+    for name, table_id, has_states, size, indexes in rows:
         if (table := tables.get(name)) is not None:
             table.id, table.estimate = table_id, size
-            table.has_release_gate = has_release_gate
             # An entry would reveal the values of an encrypted table.
             table.indexes = {} if table.rules.encrypted else _known(tables, table, indexes or ())
             table.has_server_entries = has_states or len(table.indexes) < len(indexes or ())

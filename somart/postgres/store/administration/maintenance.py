@@ -11,7 +11,6 @@ from ....core.base import limits
 from ....core.errors import SomaError
 from ..batches.locks import table_lock
 from ..connections.connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement, ints
-from ..layout.lock_schema import RELEASE_TRIGGER
 from ..layout.schema import PRIMARY_KEYS, VISIBLE
 from ..layout.table import PostgresTable
 from .index_maintenance import IndexMaintenance
@@ -88,7 +87,5 @@ class Maintenance:
             has_more |= deleted[0][0] == _PAGE
         if not has_more:
             await self._pool.execute(PRIMARY_KEYS)
-            if not all(table.has_release_gate for table in self._tables.values()):
-                await self._pool.execute(RELEASE_TRIGGER)
             await self._pool.execute(_CLEAN_UP, self._committer)
         return has_more

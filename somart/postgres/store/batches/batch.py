@@ -37,7 +37,7 @@ _CALL = (
     "and not exists (select from unnest($35::bigint[]) flag "
     "where not pg_try_advisory_xact_lock_shared(flag)) "
     f"and case when {LOCKS_GROUPS} and soma.lock_batch($28, $29, $30, $31, $32, $33, $24, $34) "
-    "then soma.lock_groups($36, $37, $38, $39) end"
+    "then soma.lock_groups(false, $36, $37, $38) end"
 )
 
 IDS_TAKEN = [0]

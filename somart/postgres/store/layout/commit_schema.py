@@ -1,7 +1,6 @@
 """Revision 5 of the schema: the procedure that commits any batch, and the end of Soma 0.2's layout.
 
-Soma 0.2 stored index keys in two columns of `soma.rows`, with 17 indexes on them. Later releases
-maintain those only for the tables whose `indexes` in `soma.tables` is not empty.
+Soma 0.2 stored index keys in two columns of `soma.rows`, with 17 indexes on them.
 """
 
 from __future__ import annotations
@@ -113,31 +112,9 @@ begin
     return outdated;
 end $$;
 
--- The form that nodes of Soma 0.3 to 0.5 call. It ignores their layouts, shapes and index keys.
-create or replace function soma.commit(
-    committer bigint, number bigint, locks bigint[], exclusive boolean[],
-    read_tables int[], read_keys bytea[], read_versions bigint[], queries text[], digests bytea[],
-    layout_tables int[], layouts int[],
-    table_ids int[], keys bytea[], versions bigint[], kinds text[], contents bytea[],
-    write_times bigint[], expiries bigint[], shapes bytea[], index_keys text[],
-    deleted_tables int[], deleted_keys bytea[],
-    logs jsonb, ranks jsonb, feed_changes bytea, feed_events bytea
-) returns int[] language plpgsql as $$
-begin
-    perform soma.lock(locks, exclusive);
-    return soma.commit(committer, number, read_tables, read_keys, read_versions, queries, digests,
-        table_ids, keys, versions, kinds, contents, write_times, expiries,
-        deleted_tables, deleted_keys, logs, ranks, feed_changes, feed_events,
-        '{{}}', '{{}}', '{{}}');
-end $$;
-
 drop function if exists soma.shapes;
-update soma.tables set indexes = '[]' where indexes <> '[]';
 """
 
-NODES_OF_0_2 = """select name from soma.nodes
-where expires > soma.now() and report !~ '"reaches"' order by name"""
-"""The live nodes of Soma 0.2, whose reports lack this field."""
 
 DROP_LAYOUT_OF_0_2 = """
 do $$ begin

@@ -7,7 +7,7 @@ of different versions share them, so a changed signature or meaning needs a new 
 from __future__ import annotations
 
 FORMAT = 1
-REVISION = 7
+REVISION = 8
 """Counts the additions within a format. Nodes of an earlier revision ignore them."""
 
 VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"
@@ -17,14 +17,11 @@ TABLES = """
 -- `format`, `program`, and `proof`: the base64 of the ciphertext that verifies the encryption key.
 create table soma.meta (name text primary key, value text not null);
 
--- Nodes of Soma 0.3 to 0.5 still select `layout` and `indexes`, which are constant.
 create table soma.tables (
     id int generated always as identity primary key,
     name text not null unique,
     log boolean not null,
-    last_record bigint not null default 0,
-    layout int not null default 0,
-    indexes jsonb not null default '[]'
+    last_record bigint not null default 0
 );
 
 -- `key` is UTF-8, or for a log a record number in 8 bytes. `version` is random and never 0. `kind`

@@ -68,7 +68,6 @@ class PostgresTable(RemoteTable):
     * `indexes`: those in the database that this node maintains, as of a short while ago.
     * `has_server_entries`: the server computes entries for its writes, because an index has
       states or is unknown to this node.
-    * `has_release_gate`: the database can make the commits of older nodes wait (`lock_schema.py`).
     * `pending`: the latest write of each key among this node's unfinished commits.
     * `staleness`: the moving share of its cached rows that have turned out to be outdated.
     * `doubts`: how many more new keys are looked up, because one was wrongly assumed absent.
@@ -82,7 +81,6 @@ class PostgresTable(RemoteTable):
         self.id = 0
         self.indexes: dict[Index, StoredIndex] = {}
         self.has_server_entries = False
-        self.has_release_gate = False
         self.cipher: Cipher | None = None
         self.pending: dict[Key, Write] = {}
         self.staleness = 0.0
