@@ -84,7 +84,7 @@ def test_the_line_is_needed_for_one_start(project, manifest):
         "migrate --check .soma_data app.cell",
         "import . rows.jsonl --into s",
         "import . rows.jsonl --into s --dry-run",
-        "eval app.cell s.len",
+        "eval . s.len",
     ],
 )
 def test_each_command_refuses(project, command):
@@ -210,7 +210,7 @@ def upgraded_program(folder, name, changes=(), is_confirmed=False):
 
 
 def failed_start(main, *options):
-    done = run_soma("serve", main, "-p", "0", *options, cwd=main.parent)
+    done = run_soma("serve", main, "-p", "0", "--node-id", "n1", *options, cwd=main.parent)
     assert done.code == 1, done.output
     return done.err
 
