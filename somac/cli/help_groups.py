@@ -13,7 +13,7 @@ SECTIONS = {
     "Documentation": "language explain doc openapi",
     "Debugging": "simulate bus",
     "Deployment": "deploy migrate auth",
-    "Data": "backup restore export import eval purge",
+    "Data": "backup restore export import eval purge backup-etcd",
     "Operations": "top show calls cluster reshard",
 }
 """Command names in display order. A test checks that these are all the commands."""
