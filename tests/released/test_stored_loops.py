@@ -17,16 +17,15 @@ cell A {
     }
 }
 """
-DIGESTS = {"f723515c3e0d5da9", "c6e8aca9a561d4f2"}
-"""What 0.5.0 stores without an edition: for any arguments, and for those of the declared types."""
+DIGEST = "c6e8aca9a561d4f2"
+"""What 0.5.0 has stored, without an edition, for a job whose arguments have their declared types."""
 
 
-def test_a_job_without_an_edition_keeps_both_digests():
+def test_a_job_of_an_older_dialect_keeps_its_digest():
     generated = generate(load_text(JOB).program, Manifest(), runtime="somart")
     with App(load_in_memory(generated), StandaloneEngine()) as app:
         continuations = continuations_of(app.A)
-        assert continuations.keys() == DIGESTS
-        for digest, continuation in continuations.items():
-            plan = continuation(range(5), "p", 6, 5)
-            assert plan.continuation == (digest, ("p", 6, 5))
-            assert list(plan.parts()) == [[0, 1], [2, 3], [4]]
+        assert continuations.keys() == {DIGEST}
+        plan = continuations[DIGEST](range(5), "p", 6, 5)
+        assert plan.continuation == (DIGEST, ("p", 6, 5))
+        assert list(plan.parts()) == [[0, 1], [2, 3], [4]]

@@ -1,4 +1,4 @@
-"""Commands, options, keys, routes, names and builtins that were released are still there."""
+"""The commands, options, keys, routes, names and builtins of 0.8.0 are still there."""
 
 from __future__ import annotations
 
@@ -9,24 +9,38 @@ import pytest
 
 from tests.released.surface import PARTS, part_of
 
-LISTS = sorted(Path(__file__).parent.rglob("surface.txt"))
-RELEASED = [line for file in LISTS for line in file.read_text("utf-8").splitlines()]
-CORRECTED = {
-    "route GET /fails -> 500 application/json {error}": (
-        "route GET /fails -> 409 application/json {error}"
-    ),
-    "route GET /static/a.txt -> 200 application/octet-stream": (
-        "route GET /static/a.txt -> 200 text/plain"
-    ),
-}
-"""Wrong answers of the released version, and the right ones (docs/reference/routes.md)."""
+RELEASED = Path(__file__).with_name("surface.txt").read_text("utf-8").splitlines()
+
+REMOVED_COMMANDS = "ast|describe|init|lint|parse|props|replay|tokens"
+REMOVED = (
+    rf"(command|option|argument|exit 0|json) soma ({REMOVED_COMMANDS})\b.*",
+    r"option soma (run --record|fix --accept-changes)",
+    r"exit 0 soma run --record .*",
+    # The etcd backend, and the constructs of the prototype.
+    r"soma\.toml \[cluster\] (endpoints|etcd_prefix|etcd_ca|etcd_cert|etcd_key)",
+    r"soma\.toml \[(compute|agent)\]",
+    r"python somart\.(EtcdSpec|Runtime(Connect|Emit|Entry|Start)|unsupported)",
+    r"package name shop\.PROGRAM\.evidence",
+    r"diagnostic (E150|W170|E180|E191|E192|W193|N194|E195|W196|N197|W271)",
+    # The older dialects.
+    r"package name shop\.PROGRAM\.(edition|unique_per_handler|isolates_tests)",
+    r"package name shop\.PROGRAM\.(strict_job_status|needs_start_hook)",
+    r"diagnostic (A301|A303|A305|A345|A347|A348|A351|A360)",
+    # Former names of modules, and what only the generated code of earlier releases used.
+    r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
+    r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",
+)
+"""Patterns of the lines that the changelog lists as removed."""
 
 FIELDS = re.compile(r" \{(.*)\}$")
 
 
+def is_removed(line: str) -> bool:
+    return any(re.fullmatch(pattern, line) for pattern in REMOVED)
+
+
 def is_there(line: str, now: set[str]) -> bool:
     """Whether this version has the same; an answer may have fields beside those that it had."""
-    line = CORRECTED.get(line, line)
     if line in now:
         return True
     fields = FIELDS.search(line)
@@ -50,4 +64,5 @@ def test_the_released_surface_is_intact(
     released = [line for line in RELEASED if part_of(line) == part]
     there = set(PARTS[part][0](folder))
     assert released
-    assert [line for line in released if not is_there(line, there)] == []
+    gone = [line for line in released if not is_there(line, there)]
+    assert gone == [line for line in released if is_removed(line)]

@@ -176,7 +176,7 @@ def _argument(word: str, declared: str, kind: Type) -> Value:
         return parse_argument(word, "Map") if word[:1] == "{" else wire
     if isinstance(kind, DecimalType | FormattedType | BytesType):
         return word
-    return parse_argument(word, "Int" if kind.strict and declared == "BigInt" else declared)
+    return parse_argument(word, "Int" if declared == "BigInt" else declared)
 
 
 def _wrong_call(program: Program, error: SomaError, word: str) -> CallRejection:

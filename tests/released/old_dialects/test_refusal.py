@@ -84,7 +84,6 @@ def test_the_line_is_needed_for_one_start(project, manifest):
         "migrate --check .soma_data app.cell",
         "import . rows.jsonl --into s",
         "import . rows.jsonl --into s --dry-run",
-        "eval . s.len",
     ],
 )
 def test_each_command_refuses(project, command):

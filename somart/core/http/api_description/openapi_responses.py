@@ -288,7 +288,7 @@ def _shaped(shape: Any, codecs: Codecs) -> Type:
     if isinstance(shape, str):
         return codecs.of(shape)
     if isinstance(shape, dict):
-        record = _UnnamedRecord("", strict=True)
+        record = _UnnamedRecord("")
         record.fields = {name: _shaped(field, codecs) for name, field in shape.items()}
         return record
     name, item = shape[0], _shaped(shape[1], codecs)
