@@ -5,12 +5,12 @@ from __future__ import annotations
 import trio
 
 from somart import (
-    Arrow,
     Cell,
     MachineDecl,
     ProgramSpec,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     after,
     every,
@@ -43,9 +43,9 @@ class Gauge(Cell):
         "lamp",
         "dark",
         (
-            Arrow("dark", "lit", guard="_guard_lamp_1", effect="_effect_lamp_1"),
-            Arrow("lit", "dark"),
-            Arrow("*", "broken"),
+            TransitionSpec("dark", "lit", guard="_guard_lamp_1", effect="_effect_lamp_1"),
+            TransitionSpec("lit", "dark"),
+            TransitionSpec("*", "broken"),
         ),
     )
 

@@ -14,13 +14,13 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from somart.core.txn.replay_recording import Recording
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.tables.reader import TableReader
 from somart.core.base import limits
 from somart.core.jobs.maintenance import sweep
 from somart.core.storage.interface import RunPlan
-from somart.core.txn.replay_recording import Recording
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from tests.runtime.core.index_scenarios import (
     LOST,

@@ -10,7 +10,6 @@ import trio
 
 from somart import (
     App,
-    Arrow,
     Cell,
     MachineDecl,
     ProgramSpec,
@@ -18,10 +17,11 @@ from somart import (
     SlotDecl,
     SomaError,
     StandaloneEngine,
+    TransitionSpec,
     Variant,
 )
 
-DOOR = MachineDecl("door", "shut", (Arrow("shut", "open"), Arrow("open", "shut")))
+DOOR = MachineDecl("door", "shut", (TransitionSpec("shut", "open"), TransitionSpec("open", "shut")))
 
 
 def cell(name: str, **parts: Any) -> type[Cell]:
@@ -29,7 +29,7 @@ def cell(name: str, **parts: Any) -> type[Cell]:
 
 
 def machine(name: str, *arrows: str, props: tuple[Prop, ...] = ()) -> MachineDecl:
-    pairs = [Arrow(*arrow.split(">")) for arrow in arrows]
+    pairs = [TransitionSpec(*arrow.split(">")) for arrow in arrows]
     return MachineDecl(name, pairs[0].source, pairs, props)
 
 
@@ -90,7 +90,9 @@ def test_a_guard_that_transitions_its_own_entity_is_rejected() -> None:
 
     class Moving(Cell):
         soma_name = "C"
-        m = MachineDecl("m", "new", (Arrow("new", "paid", guard="open"), Arrow("new", "void")))
+        m = MachineDecl(
+            "m", "new", (TransitionSpec("new", "paid", guard="open"), TransitionSpec("new", "void"))
+        )
 
         def open(self, _from: str, _to: str, _id: str) -> bool:
             self.transition("x", "void")

@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 
 from somart import (
     App,
-    Arrow,
     Cell,
     MachineDecl,
     ProgramSpec,
@@ -26,6 +25,7 @@ from somart import (
     SlotDecl,
     SomaError,
     StandaloneEngine,
+    TransitionSpec,
 )
 from somart.core.backends.sqlite.database import Database
 from somart.core.backends.tables.disk_table import DiskTable
@@ -421,7 +421,7 @@ def test_startup_reads_little_of_a_large_table(
 ) -> None:
     """It reads at most the first rows of a slot that does not fit, and only a few states."""
     parts = {name: SlotDecl(name, "Map", (PERSISTENT,)) for name in ("short", "long")}
-    parts["life"] = MachineDecl("life", "new", (Arrow("new", "old"),))
+    parts["life"] = MachineDecl("life", "new", (TransitionSpec("new", "old"),))
     spec = ProgramSpec("p", (type("C", (Cell,), {"soma_name": "C", **parts}),))
     with App(spec, StandaloneEngine(tmp_path)) as app, app.transaction():
         for name, value in (("short", "x"), ("long", "x" * 10_000)):
