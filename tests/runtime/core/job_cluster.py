@@ -9,11 +9,11 @@ from random import Random
 from typing import NamedTuple
 
 import pytest
-import somart.std
 import trio
 import trio.testing
 
 from somart import App
+from somart.core import std
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling
@@ -131,7 +131,7 @@ def run(monkeypatch):
         async def main():
             async with trio.open_nursery() as nursery:
                 cluster = Cluster(nursery, text or source())
-                monkeypatch.setattr(somart.std, "http_post", cluster.post)
+                monkeypatch.setattr(std, "http_post", cluster.post)
                 cluster.start(*nodes)
                 await trio.sleep(1)
                 await body(cluster)

@@ -8,7 +8,6 @@ from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
-from somac.reports.describe import describe
 from somart import App, SomaError
 from somart.core.executor.operator_actions import manual_transition
 from somart.core.txn.transaction import drive
@@ -181,7 +180,6 @@ def test_a_list_literal_stays_an_expression(written, annotations):
     program = load_text(f'cell A {{ rule "r" {written} }}').program
     [rule] = sections(program.cells[0], n.DataRule)
     assert rule.annotations == annotations
-    assert describe(program)["cells"][0]["rules"][0]["properties"] == list(annotations)
 
 
 def test_a_long_rule_is_formatted_below_its_name():

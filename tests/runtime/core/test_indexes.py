@@ -14,7 +14,6 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from somart.core.txn.replay_recording import Recording
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.tables.reader import TableReader
@@ -22,6 +21,7 @@ from somart.core.base import limits
 from somart.core.jobs.maintenance import sweep
 from somart.core.storage.interface import RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
+from somart.core.txn.value_sources import ValueSource
 from tests.runtime.core.index_scenarios import (
     LOST,
     QUESTIONS,
@@ -366,12 +366,20 @@ def test_an_empty_page_does_not_hide_an_error() -> None:
                 app.call("Shop", name, args)
 
 
-def test_indexes_do_not_change_the_clock_reads_of_a_recorded_call() -> None:
-    """Recordings of versions without indexes have a time for each row, and are replayed."""
+class CountingSource(ValueSource):
+    def __init__(self) -> None:
+        self.taken: list[str] = []
+
+    def take(self, name: str, draw: Any) -> Any:
+        self.taken.append(name)
+        return draw()
+
+
+def test_indexes_do_not_change_the_clock_reads_of_a_sequential_source() -> None:
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(6):
             app.call("Shop", "put", (f"k{number}", {"due": number}))
-        with Recording().running() as tape:
+        with CountingSource().running() as tape:
             assert app.call("Shop", "overdue") == 6
         assert len(tape.taken) == 6
         app.call("Shop", "put", ("k6", {"due": 6}))

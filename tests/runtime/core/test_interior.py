@@ -1,9 +1,6 @@
-"""Running programs that have interior cells and a `runtime` section."""
+"""Running programs that have interior cells."""
 
 from __future__ import annotations
-
-import io
-from typing import Any
 
 import pytest
 
@@ -12,16 +9,11 @@ from somart import (
     Cell,
     ProgramSpec,
     Prop,
-    RuntimeConnect,
-    RuntimeEmit,
-    RuntimeStart,
     SlotDecl,
     SomaError,
-    StandaloneEngine,
     Value,
     handler,
 )
-from somart.core.executor.interior_runner import run_interior
 
 
 class Shop_Till(Cell):
@@ -64,11 +56,6 @@ class Shop(Cell):
 
     soma_name = "Shop"
     soma_children = (Shop_Till, Shop_Store, Shop_Clerk)
-    soma_runtime = (
-        RuntimeEmit("buy", ("tea", 2)),
-        RuntimeConnect("Till", "bought", "Store"),
-        RuntimeStart("Store"),
-    )
     open_ = SlotDecl("open", "Map<String, Bool>")
 
     @handler("ask", "what")
@@ -91,51 +78,6 @@ class Other(Cell):
 
 
 SHOP = ProgramSpec("shop", (Shop, Other))
-
-
-def run(args: list[Value], folder: Any) -> tuple[str, str]:
-    out, err = io.StringIO(), io.StringIO()
-    with App(SHOP, StandaloneEngine(folder)) as app:
-        run_interior(app, args, out, err)
-    return out.getvalue(), err.getvalue()
-
-
-def test_run_prints_the_state_dump_and_signal_log(tmp_path: Any) -> None:
-    assert SHOP.has_interior
-    out, err = run([], tmp_path)
-    assert out.splitlines() == [
-        "cell Shop {",
-        "  open [memory]: 0 entries",
-        "  child Till {",
-        "    sold [sqlite]: 0 entries",
-        "  }",
-        "  child Store {",
-        "    gone [memory]: 0 entries",
-        "  }",
-        "  child Clerk {",
-        "  }",
-        "}",
-        "cell Other {",
-        "}",
-    ]
-    assert err.splitlines() == [
-        "soma runtime v0.1.0",
-        "---",
-        "---",
-        "---",
-        "signal log:",
-        "  signal buy -> 1 handler(s), 0 awaiter(s)",
-        "  signal bought -> 1 handler(s), 1 awaiter(s)",
-        "  wired: Till.bought -> Store",
-        "  starting child: Store",
-    ]
-
-
-def test_arguments_go_to_the_first_child_handler(tmp_path: Any) -> None:
-    run([], tmp_path)
-    out, _ = run(["milk", 1], tmp_path)
-    assert "    sold [sqlite]: 1 entries" in out
-    assert out.splitlines()[-1] == "3"  # ids of the first run are not given again
 
 
 def test_signals_reach_siblings_once_and_delegate_finds_children() -> None:

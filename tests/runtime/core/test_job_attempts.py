@@ -10,7 +10,6 @@ from functools import partial
 from random import Random
 
 import pytest
-import somart.std
 import trio
 import trio.testing
 

@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import somart.std
 import trio
 import trio.testing
 
 from somac.load import load_text
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from somart.core import std
 from somart.core.base import limits
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher, JobOwnership
@@ -126,7 +126,7 @@ def program() -> ProgramSpec:
 @pytest.fixture
 def provider(monkeypatch: pytest.MonkeyPatch) -> Provider:
     found = Provider()
-    monkeypatch.setattr(somart.std, "http_post", found)
+    monkeypatch.setattr(std, "http_post", found)
     return found
 
 
