@@ -132,8 +132,6 @@ class _Session:
             raise ServiceError(response.status, _parsed(text) if whole else text)
         return self._result(text, returns) if whole else text
 
-    _ask = _request  # the name in clients generated before 0.6.0
-
     def _as(self, kind: type[Self]) -> Self:
         """Return the client of another cell, with the same settings and connections."""
         client = kind.__new__(kind)
@@ -191,8 +189,6 @@ class BaseAsyncClient(_Session):
         self, name: str, given: Mapping[str, Value], returns: str, sources: Sources = _NO_SOURCES
     ) -> Value:
         return await _in_thread(lambda: self._request(name, given, returns, sources))
-
-    _ask_async = _request_async  # the name in clients generated before 0.6.0
 
     async def close(self) -> None:
         """Close the idle connections."""

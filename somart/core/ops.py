@@ -73,7 +73,6 @@ __all__ = [
     "lt",
     "matches",
     "method",
-    "misfit",
     "mod",
     "mul",
     "ne",
@@ -308,9 +307,6 @@ def rejected(status: int, value: Value) -> SomaError:
     return error
 
 
-refused = rejected  # the name that packages built before 0.6.0 call
-
-
 # --- declared types -------------------------------------------------------------------------------
 
 T = TypeVar("T")
@@ -337,14 +333,6 @@ def by_int_keys(v: Value) -> Value:
 
 
 # --- control flow ---------------------------------------------------------------------------------
-
-
-def page_end(skip: Value, most: Value) -> int:
-    """Return how many rows `drop(skip) |> take(most)` needs, or -1. Code of Soma 0.2 calls this."""
-    if type(skip) is not int or type(most) is not int or most < 0:
-        return -1  # `drop` and `take` convert or reject their own arguments
-    end = max(skip, 0) + most
-    return end if end < 2**31 else -1  # no backend takes a limit of any size
 
 
 def iterate(v: Value) -> Iterable[Value]:
@@ -450,11 +438,6 @@ def violated(error: BaseException) -> bool:
     if as_soma_error(error).kind not in (TYPE, REQUIRE_FAILED):
         raise error
     return False
-
-
-def misfit() -> NoReturn:
-    """Leave a loop over typed records. Only packages built before 0.6.0 call this."""
-    raise TypeError
 
 
 def fail(error: SomaError) -> NoReturn:

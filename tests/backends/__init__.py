@@ -1,1 +1,1 @@
-"""Tests of the stores, of clusters, and of PostgreSQL and etcd."""
+"""Tests of the stores, of clusters, of PostgreSQL, and of the backup of a service on etcd."""

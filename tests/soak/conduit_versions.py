@@ -1,4 +1,4 @@
-"""Six months of changes to Conduit in edition 2027, as edits to its source.
+"""Six months of changes to Conduit, as edits to its source.
 
 The API stays the same in all versions, so one client can check each of them.
 """

@@ -147,7 +147,7 @@ class Campaign:
                     "--database",
                     self.server.create_database(),
                 ]
-        (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "shop"\n')
         self.shop, self.fields, self.grace = Shop(), 0, "manual"
         self.running = self.command(self.shop, soma=[options.first] if options.first else SOMA)
 

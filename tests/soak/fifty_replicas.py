@@ -95,7 +95,7 @@ def trades_of(node):
 def main(size):
     with tempfile.TemporaryDirectory() as folder:
         source = PROGRAM.read_text(encoding="utf-8")
-        package = build(source, Path(folder) / "program", MANIFEST, edition=None)
+        package = build(source, Path(folder) / "program", MANIFEST)
         with Cluster(package, Path(folder)) as cluster:
             grow(cluster, size)
             cluster.all_vote()

@@ -63,7 +63,7 @@ class Campaign:
         self._stack, self._folder, self._url = stack, folder, url
         self.size = megabytes * MB
         self._expected = hashlib.sha256()
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
         (folder / "app.cell").write_text(PROGRAM)
         (folder / "converter.py").write_text(CONVERTER)
         self._start()

@@ -33,7 +33,6 @@ from somac.frontend.syntax.lexer import scan
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.model.program_spec import HandlerInfo
 from tests.support.paths import ROOT
 
@@ -201,9 +200,9 @@ def call_handlers(spec: ProgramSpec, rng: random.Random, tally: Tally) -> None:
                     return  # it was cut in the middle: the app is good for nothing more
 
 
-def attempt(text: str, rng: random.Random, tally: Tally, edition: str | None = LATEST) -> None:
+def attempt(text: str, rng: random.Random, tally: Tally) -> None:
     """One program through all phases. Raises what must never be raised."""
-    loaded = load_text(text, "fuzz.cell", edition=edition)
+    loaded = load_text(text, "fuzz.cell")
     if loaded.program is None:
         return
     spec = compile_if_accepted(loaded.program)
@@ -231,14 +230,11 @@ def campaign(go_on: Callable[[int], bool], seed: int) -> Tally:
             text = mutate(text, rng, rng.choice(programs))
         tally.programs += 1
         try:
-            for edition in (LATEST, rng.choice((None, "2027"))):
-                attempt(text, rng, tally, edition)
+            attempt(text, rng, tally)
         except BaseException:
             path = Path(tempfile.gettempdir()) / f"fuzz_compiler_{seed}_{tally.programs}.cell"
             path.write_text(text, encoding="utf-8", errors="surrogatepass")
-            print(
-                f"seed {seed}, program {tally.programs}, edition {edition}: {path}", file=sys.stderr
-            )
+            print(f"seed {seed}, program {tally.programs}: {path}", file=sys.stderr)
             raise
     return tally
 

@@ -17,7 +17,6 @@ from random import Random
 from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
-from somart.core.base.editions import LATEST
 from tests.compiler.lsp.random_edits import EXAMPLES, edit
 from tests.support.commands import SOMA
 
@@ -82,7 +81,7 @@ async def session(edits: int, rng: Random, uri: str) -> None:
 
 def main(edits: int = 10_000, seed: int = 1) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "soma.toml").write_text(f'[package]\nname = "app"\nedition = "{LATEST}"\n')
+        Path(folder, "soma.toml").write_text('[package]\nname = "app"\n')
         asyncio.run(session(edits, Random(seed), Path(folder, "app.cell").as_uri()))
 
 

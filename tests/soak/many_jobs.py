@@ -157,9 +157,7 @@ def main(backend="single", count="1000000", *kinds):
         if backend == "postgres":
             server = stack.enter_context(PostgresServer(shared_buffers="256MB"))
             environment["SOMA_DATABASE_URL"] = server.create_database()
-        package = build(
-            PROGRAM.replace("SCALE", scale), folder / "program", manifest=MANIFEST, edition=None
-        )
+        package = build(PROGRAM.replace("SCALE", scale), folder / "program", manifest=MANIFEST)
         cluster = stack.enter_context(Cluster(package, folder))
         for number in range(3 if backend == "raft" else 1):
             node = cluster.add(environment=environment, patience=60)

@@ -7,7 +7,6 @@ With `reverted`, it instead looks for each of the bugs in `tests/system/model/re
 from __future__ import annotations
 
 import argparse
-import shutil
 import sys
 import time
 
@@ -62,7 +61,7 @@ def main() -> int:
     if options.backend == "reverted":
         passed = [find(name, seeds) for name in BUGS]
     elif options.backend == "all":
-        servers = {"etcd": shutil.which("etcd"), "postgres": PROGRAMS}
+        servers = {"postgres": PROGRAMS}
         available = [BACKENDS[name] for name in BACKENDS if servers.get(name.split("-")[0], True)]
         passed = [compare(backend, seeds, options) for backend in available]
     else:

@@ -251,10 +251,10 @@ def run(setup, orders, seed, folder):
     with provider(Forgetful) as bank, ExitStack() as stack:
         stack.enter_context(redirect_stdout(StringIO()))  # the cluster prints its logs
         source = with_probes(OLD).replace("CONSISTENCY", SETUPS[setup][0]).replace("URL", bank.url)
-        nodes = start_nodes(stack, setup, build(source, folder / "old", edition=None), folder)
+        nodes = start_nodes(stack, setup, build(source, folder / "old"), folder)
         for before, after in UPGRADE:
             source = source.replace(before, after)
-        faults = Faults(nodes, build(source, folder / "new", edition=None), random.Random(seed))
+        faults = Faults(nodes, build(source, folder / "new"), random.Random(seed))
         with ThreadPoolExecutor(CLIENTS + 1) as threads:
             injecting = threads.submit(faults.run, lambda: len(versions) > len(orders) / 3, over)
 

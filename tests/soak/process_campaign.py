@@ -139,7 +139,7 @@ def group(rng: random.Random, folder: Path) -> Iterator[Group]:
     """Nodes that have started, with as much of what is needed for faults as there is."""
     source = PROGRAM.read_text(encoding="utf-8").replace("replicas: 3", f"replicas: {NODES}")
     with ExitStack() as stack:
-        cluster = Cluster(build(with_probes(source), folder / "built", edition=None), folder)
+        cluster = Cluster(build(with_probes(source), folder / "built"), folder)
         try:
             network = Network()
             stack.callback(network.remove)

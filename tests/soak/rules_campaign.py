@@ -19,7 +19,6 @@ from somac.explore.model.search_budget import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_program
 
 DEPTH = 3
@@ -153,7 +152,7 @@ def disagreement(seed: int) -> str | None:
     The result is empty if they agree, and None if the program is too large.
     """
     text = Writer(seed).program()
-    program = load_text(text, edition=LATEST if seed % 4 else None).program
+    program = load_text(text).program
     assert program is not None, text
     place = ProgramExplorer(program, Manifest())
     every, fewer = (

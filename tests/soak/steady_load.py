@@ -55,7 +55,7 @@ def sample(process, data):
 
 
 def measure(folder, scale, calls):
-    (folder / "soma.toml").write_text('[package]\nname = "desk"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "desk"\n')
     (folder / "app.cell").write_text(SOURCE.replace("SCALE", scale))
     port, each = free_port(), calls // SAMPLES // CLIENTS
     command = [*SOMA, "serve", "app.cell", f"--port={port}", "--quiet", "--log-file=log"]

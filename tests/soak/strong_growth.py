@@ -177,7 +177,7 @@ def phase(what: str, nodes: list[ClusterNode], size: int) -> Iterator[None]:
 def main(megabytes: int) -> None:
     rows = megabytes * 1_000_000 // ROW
     with tempfile.TemporaryDirectory() as folder:
-        package = build(CELL, Path(folder) / "program", MANIFEST, edition=None)
+        package = build(CELL, Path(folder) / "program", MANIFEST)
         gc.freeze()  # a collection among the compiler's objects would count as a wait of clients
         with Cluster(package, Path(folder)) as cluster:
             first, second = cluster.grow(), cluster.grow()

@@ -38,9 +38,7 @@ as plaintext.
 _MIGRATED = "migration of "
 """The name prefix of a slot's last migration. The fence decides who may use such a slot."""
 _PLAIN = " plain "
-"""Precedes a slot's digest without its `INDEXING` properties. That is in its `_MIGRATED` entry,
-which makes Soma 0.3 leave the comparison to the newer node.
-"""
+"""Precedes a slot's digest without its `INDEXING` properties. That is in its `_MIGRATED` entry."""
 _NODE_LOCAL = frozenset({"ephemeral", "local"})
 
 

@@ -220,11 +220,6 @@ class App:
 
         return Settings(configured(self.spec))
 
-    @property
-    def slot_types(self) -> Codecs:
-        """The name of `codecs` in the generated code of Soma 0.2."""
-        return self.codecs
-
     @cached_property
     def job_arguments(self) -> JobArguments:
         """The conversion of the arguments of jobs."""

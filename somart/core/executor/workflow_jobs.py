@@ -85,7 +85,7 @@ def failure_of(app: App, job: Job, error: SomaError) -> dict[str, Value]:
     if owner and owner.step and not is_outside(app, job) and error.kind not in TRANSIENT:
         why["status"] = status = error_status(error)
         flow = owner.workflow
-        if status < 500 and flow.has_run_operations and owner.step.name not in flow.retried:
+        if status < 500 and owner.step.name not in flow.retried:
             why["retry"] = False
     return why
 

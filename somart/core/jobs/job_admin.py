@@ -144,8 +144,7 @@ async def end_run(
     """Put a run into a final state, without compensation. Raises SomaError."""
     if state not in workflow.ends:
         raise SomaError(f"a run can end only in {', '.join(workflow.ends)}", REQUIRE_FAILED)
-    if app.workflows is None or not workflow.has_run_operations:
-        raise SomaError("build the package again to end its runs", REQUIRE_FAILED)
+    assert app.workflows is not None
     terminate = app.workflows.by_name[cell, workflow.name].terminate
 
     async def end() -> None:

@@ -3,8 +3,8 @@
 Each block has a row, named after its schedule, that the block's own transaction checks and
 advances. So a due time takes effect once, whichever nodes attempt it.
 
-Version 0.1 knows only the sequencer's `Tick`, which is named after the block's position. A run
-still advances that tick where it can, and a mirror row records the value. A tick that differs from
+The log also has a `Tick`, which is named after the block's position, and fences former leaders. A
+run advances that tick where it can, and a mirror row records the value. A tick that differs from
 its mirror was therefore served by a 0.1 node, and counts for the block at that position.
 """
 

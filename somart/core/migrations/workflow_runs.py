@@ -198,7 +198,7 @@ class WorkflowRewrite:
         """Delete the watches and the waiting parts of a run that loses its step."""
         step = self._steps.get(target)
         run_id = self._runs.visible_key(key)
-        if self._flow.has_run_operations and not (step and self._keeps_jobs(run[w.POSITION], step)):
+        if not (step and self._keeps_jobs(run[w.POSITION], step)):
             self._cell.soma_run(self._flow.name, "leave" if step else "end", run_id)
 
     def _move_state(self, key: Key, state: str) -> None:

@@ -135,11 +135,6 @@ class WorkflowSpec(NamedTuple):
     equivalents: tuple[tuple[str, str], ...] = ()
 
     @property
-    def has_run_operations(self) -> bool:
-        """False in a package of 0.4, whose generated code manages its runs alone."""
-        return bool(self.conditions)
-
-    @property
     def continuations(self) -> list[str]:
         """The jobs and callbacks that run the workflow's code, with the rights of a run."""
         return [self.handlers["wake"], *(x for step in self.steps for x in step.handlers.values())]

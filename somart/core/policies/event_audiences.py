@@ -2,7 +2,6 @@
 
 `Event.rows` is a JSON list of references, and a client must pass them all. A reference has a table,
 a key and what the read policies use of the row. It may end with a stamp: the row's key and digest.
-Version 0.3 rejects tables that it does not know, and versions up to 0.7 ignore the stamp.
 """
 
 from __future__ import annotations

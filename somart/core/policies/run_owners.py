@@ -7,7 +7,7 @@ from typing import NamedTuple, cast
 
 from ..context.call_context import CallerIdentity, JobAudience
 from ..model.policy_spec import PROTECTED, ROW, AudienceSpec
-from ..ops import refused
+from ..ops import rejected
 from ..txn.machines.entity_state_machine import Machine
 from ..txn.transaction import CURRENT
 from ..values import Value, text
@@ -104,4 +104,4 @@ class RunOwners:
             key = policy.slot.stored_key(text(run))
             is_allowed = policy.may_read(caller, key) and policy.may_change(key)
         if not is_allowed:
-            raise refused(403, f"forbidden: the caller may not cancel this run of '{self._name}'")
+            raise rejected(403, f"forbidden: the caller may not cancel this run of '{self._name}'")

@@ -279,14 +279,13 @@ def _declarations(cell: Cell) -> list[Any]:
 
 
 def _sources(cell: Cell) -> Iterator[tuple[str, list[Source]]]:
-    """Yield each slot and machine by its stored name, and as the code of Soma 0.2 names it."""
+    """Yield each slot and machine by its stored name."""
     for decl in _declarations(cell):
         bound = getattr(cell, decl.attribute)
         found = [Source(decl.name, bound.table)]
         if isinstance(slot := getattr(bound, "local", bound), Slot):
             found = [Source(decl.name, table, slot) for table in (slot.table, slot.log)]
         yield decl.table, found
-        yield f"{type(cell).__name__}:{decl.attribute}", found
 
 
 def _excuses_write(

@@ -55,7 +55,6 @@ from .outcomes.caught_failures import (
     error_of,
     failure_property,
     passed_on,
-    unless_failed,
 )
 from .owner import StorageHost
 from .policy_host import PolicyHost
@@ -87,17 +86,11 @@ def handler(
     name: str,
     *params: str,
     returns: str = "",
-    answers: tuple[str, ...] = (),
-    memory_only: bool = False,
-    steps: bool = False,
-    requests: tuple[str, ...] = (),
     user: bool = False,
     roles: tuple[str, ...] = (),
     signed: tuple[str, ...] = (),
     also: Sequence[dict[str, Any]] = (),
-    changes: bool = True,
     outside: bool = False,
-    inner: bool = False,
     python: str = "",
     http_route: str = "",
     status: int = 200,
@@ -107,18 +100,13 @@ def handler(
     max_body: int = 0,
     error_handler: bool = False,
     was: str = "",
-    inferred: bool = False,
-    shape: object = None,
-    affinity: dict[str, str] | None = None,
     rate_limits: Sequence[tuple[Any, ...]] = (),
-    **wire: Any,
+    **fields: Any,
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
     Each parameter is a bare name or is written as in the source, `amount: Int = 20`, with the
-    default as JSON. `memory_only` marks a coroutine that awaits only memory, and so never blocks on
-    a node that holds all the data. `steps` means that the handler may stop at an `each` and return
-    a plan of the remaining work. See `AccessPolicy` for `user`, `roles`, `signed` and `also`,
+    default as JSON. See `AccessPolicy` for `user`, `roles`, `signed` and `also`,
     `HttpRoute` for `http_route` (`GET /items/{id}`), `status`, `embed`, `form`, `tag` and
     `max_body`, and `HandlerInfo` for the rest.
     """
@@ -129,26 +117,17 @@ def handler(
         name,
         tuple(names),
         "",
-        memory_only=memory_only,
         types=tuple(types) if any(types) else (),
         defaults=defaults,
         returns=returns,
-        responses=answers,
-        steps=steps,
-        requests=requests,
         access=access if user or roles or signed else None,
-        changes=changes,
         outside=outside,
-        inner=inner,
         python=python,
         route=HttpRoute(method, path, status, embed, form, tag, max_body) if http_route else None,
         error_handler=error_handler,
         was=was,
-        inferred=inferred,
-        shape=shape,
-        affinity=affinity or {},
-        rate_limits=tuple(RateLimit(*fields) for fields in rate_limits),
-        **wire,
+        rate_limits=tuple(RateLimit(*limit) for limit in rate_limits),
+        **fields,
     )
     return _declare(info)
 
@@ -179,23 +158,13 @@ def after(
     milliseconds: int,
     state: str = "",
     digest: str = "",
-    moves: bool = False,
     *,
     changes_state: bool = False,
 ) -> Callable[[F], F]:
-    """Declare an `after` block, or a state timeout if `state` is given.
-
-    `moves` is the name of `changes_state` in packages built before 0.6.0.
-    """
+    """Declare an `after` block, or a state timeout if `state` is given."""
     return _declare(
         TimerInfo(
-            "stay" if state else "after",
-            milliseconds,
-            "",
-            None,
-            state,
-            digest,
-            changes_state or moves,
+            "stay" if state else "after", milliseconds, "", None, state, digest, changes_state
         )
     )
 
@@ -313,8 +282,6 @@ class Cell:
     soma_checks: ClassVar[tuple[TestAssert | TestBlock | TestProperty, ...]] = ()
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
-    soma_slot_layouts: ClassVar[dict[str, dict[str, Any]]] = {}
-    """In packages built before 0.7, the keywords of each `SlotDecl` that the compiler derived."""
     soma_handler_facts: ClassVar[dict[str, dict[str, Any]]] = {}
     """The fields of each `HandlerInfo` that the compiler derived, by method, in source order."""
 
@@ -410,10 +377,8 @@ class Cell:
         CURRENT.get().rollback(mark)
 
     soma_caught = staticmethod(caught)
-    soma_caught_in_run = staticmethod(caught)  # in the generated code of Soma 0.4
     soma_caught_in_test = staticmethod(caught_in_test)
     soma_passed_on = staticmethod(passed_on)
-    soma_unless_failed = staticmethod(unless_failed)
     soma_error_of = staticmethod(error_of)
     soma_failure = staticmethod(failure_property)
     soma_response = staticmethod(response_property)
@@ -692,8 +657,6 @@ def _delegate_failed(error: Exception) -> NoReturn:
 
 def _with_method(declaration: Any, method: str, function: Any, facts: dict[str, Any]) -> Any:
     values = {name: getattr(declaration, name) for name in declaration.__match_args__} | facts
-    if "answers" in values:  # the name in packages built before 0.6.0
-        values["responses"] = values.pop("answers")
     values["method"] = method
     if isinstance(declaration, HandlerInfo):
         values["is_async"] = iscoroutinefunction(function)

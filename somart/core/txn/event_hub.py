@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 EVERYONE, NOBODY = "[]", "too many"
-"""Two values of `Event.rows`. Version 0.3 knows the second for an event with too many rows."""
+"""Two values of `Event.rows`. The second is also for an event with too many rows."""
 
 Channels = frozenset[str] | None
 """Some channels, or None: for an event its name, and for a listener all channels."""

@@ -31,7 +31,6 @@ class SlotSpec:
         table: str = "",
         int_keys: bool = False,
         access_paths: Callable[[], PackagedPaths] = dict,
-        plans: dict[str, str] | None = None,  # of packages before 0.7, which are planned again
     ) -> None:
         self.name = name
         self.type_text = without_constraints(type_text)

@@ -94,7 +94,7 @@ def issues_credentials(spec: ProgramSpec) -> bool:
 
 
 def calls_builtin(spec: ProgramSpec, *builtins: str) -> bool:
-    """Return whether the compiled handlers, also those of version 0.1.0, name any of these."""
+    """Return whether the compiled handlers name any of these."""
     return not _names_in_code(spec).isdisjoint(builtins)
 
 

@@ -36,7 +36,7 @@ def unescaped(stored: str) -> str:
 def locate(key: str, row_at: Callable[[str], object]) -> str:
     """Return where the row of a key that begins with `__` is, or would be.
 
-    A program without edition 2028 may have stored it unescaped, and thereby hidden.
+    Soma 0.8 or older may have stored it unescaped, and thereby hidden.
     """
     return key if row_at(escaped(key)) is None and row_at(key) is not None else escaped(key)
 

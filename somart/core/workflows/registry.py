@@ -31,7 +31,6 @@ class Workflows(LoopExtension):
             (cell, spec.name): Workflow(cell, spec, self)
             for cell in app.top_level
             for spec in cell.soma_workflows
-            if spec.has_run_operations
         }
         self._awaited = {name for flow in self.by_name.values() for name in flow.spec.awaited}
         self._run_jobs = {

@@ -14,7 +14,7 @@ from ..model import workflow_spec as w
 from ..model.error_location import trace_lines
 from ..model.policy_spec import IDENTITY
 from ..model.slot_properties import SlotRules
-from ..ops import refused
+from ..ops import rejected
 from ..policies.rights import call_as, current_caller, is_restricted, notes_of
 from ..policies.row_lifetime import is_written
 from ..policies.run_owners import RunOwner, RunOwners
@@ -223,14 +223,14 @@ class Workflow:
         if self._owners is None or self.spec.bypasses:
             return False
         if is_restricted(current_caller()):  # or a user could lend a run the rights of any other
-            raise refused(403, "forbidden: `hand_over` needs a handler with [bypass_policies]")
+            raise rejected(403, "forbidden: `hand_over` needs a handler with [bypass_policies]")
         self._prefetch(run)
         record, step = self.table.record(run), self.step_of(run)
         if record is None or record.caller is None or step is None:
             return False
         owners, owner = self._owners, self._owner(run, record)
         if owners.has_lost_row(owner) and not owners.has_lost_access(run, record.identity, owner):
-            raise refused(403, "forbidden: the run's row was deleted, so the run keeps its user")
+            raise rejected(403, "forbidden: the run's row was deleted, so the run keeps its user")
         # After this write, policies no longer reuse their verdicts on the transaction's own caller.
         self.table.save(run, record := record._replace(caller=fields_of(user)))
         cause = CURRENT.get().cause
@@ -239,7 +239,7 @@ class Workflow:
             audience = call_as(user, cause, owners.admit_heir, run, owner)
         except Forbidden:
             problem = "with these roles and claims, the new user may not update the run's row"
-            raise refused(403, f"forbidden: {problem}") from None
+            raise rejected(403, f"forbidden: {problem}") from None
         self.table.save(run, record._replace(audience=[*audience]))
         by = cause.by if cause.handler == BY_HAND else cause.handler
         self._note_failure(run, f"handed over to {user.user} by {by}")

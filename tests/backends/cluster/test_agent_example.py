@@ -52,7 +52,7 @@ class Provider(runpy.run_path(str(EXAMPLE / "mock.py"))["Mock"]):
 def agent(tmp_path_factory):
     folder = tmp_path_factory.mktemp("agent")
     shutil.copytree(EXAMPLE / "static", folder / "static")
-    return build((EXAMPLE / "app.cell").read_text("utf-8"), folder, f'edition = "2028"\n{MANIFEST}')
+    return build((EXAMPLE / "app.cell").read_text("utf-8"), folder, f"{MANIFEST}")
 
 
 @pytest.fixture

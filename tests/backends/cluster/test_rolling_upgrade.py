@@ -5,13 +5,13 @@ from __future__ import annotations
 import subprocess
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from tests.support.clusters import Cluster, ClusterNode, build
+from tests.support.clusters import MANIFEST, Cluster, ClusterNode, build
 from tests.support.nodes import Response
-from tests.support.paths import TESTS
 from tests.support.postgres import needs_postgres
 from tests.support.waiting import wait_until
 
@@ -69,10 +69,10 @@ def new(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def released(version: str, tmp_path: Path) -> Path:
-    """Unpack `OLD` as a release built it, with that release's runtime."""
-    folder = tmp_path / "released"
+    """Unpack `OLD` as that release's `soma build` has built it, with its runtime."""
+    folder = tmp_path / version
     folder.mkdir()
-    archive = TESTS / "released" / version / "package.tar.xz"
+    archive = Path(__file__).with_name("released") / f"{version}.tar.xz"
     subprocess.run(["tar", "-xJf", archive, "-C", folder], check=True)
     return folder
 
@@ -144,11 +144,8 @@ def own(node: ClusterNode, name: str, owner: str) -> None:
     ("first", "backend"),
     [
         ("old", "raft"),
-        ("v0.2.0", "raft"),
-        ("v0.5.0", "raft"),
-        pytest.param("v0.5.0", "postgres", marks=needs_postgres),
-        ("v0.6.0", "raft"),
-        pytest.param("v0.6.0", "postgres", marks=needs_postgres),
+        ("0.8.0", "raft"),
+        pytest.param("0.8.0", "postgres", marks=needs_postgres),
     ],
 )
 def test_a_rolling_upgrade_under_load_loses_no_write(
@@ -189,10 +186,13 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
 
 @pytest.mark.slow
 @needs_postgres
-def test_the_database_of_0_2_opens_once_its_nodes_have_stopped(
-    new: Path, tmp_path: Path, database_url: str
+@pytest.mark.parametrize("version", ["0.2.0", "0.6.0"])
+def test_the_database_of_an_old_release_opens_once_its_nodes_have_stopped(
+    version: str, tmp_path: Path, database_url: str
 ) -> None:
-    with Cluster(released("v0.2.0", tmp_path), tmp_path) as cluster:
+    confirmed = MANIFEST.replace("[package]", '[package]\nedition = "2028"')
+    new = build(NEW, tmp_path / "new", confirmed)
+    with Cluster(released(version, tmp_path), tmp_path) as cluster:
         nodes = start_three(cluster, database_url)
         with Adders(nodes) as adders:
             wait_until(lambda: min(adders.added) > 5, "all clients are served")
@@ -200,12 +200,56 @@ def test_the_database_of_0_2_opens_once_its_nodes_have_stopped(
         upgraded.package = new
         upgraded.start()
         assert upgraded.process.wait(60) == 1
-        assert "the database is in use by Soma 0.2" in upgraded.log
+        assert "the database is in use by Soma 0.6 or older" in upgraded.log
+        assert "upgrade those nodes to Soma 0.8.0 first" in upgraded.log
         assert [node.stop() for node in nodes[:3]] == [0, 0, 0]
         upgraded.start()
         upgraded.wait_ready()
         for node, added in zip(nodes[:3], adders.added, strict=True):
             assert upgraded.get(f"/get/{node.name}") == {"result": added}
+
+
+@pytest.mark.slow
+@needs_postgres
+def test_a_node_of_0_6_cannot_write_to_an_upgraded_database(
+    old: Path, tmp_path: Path, database_url: str
+) -> None:
+    with Cluster(old, tmp_path) as cluster:
+        current, late = (cluster.add(options=("--database", database_url)) for _ in range(2))
+        current.start()
+        current.wait_ready()
+        late.package = released("0.6.0", tmp_path)
+        late.start()
+
+        def is_rejected() -> bool:
+            with suppress(OSError):
+                assert late.request("POST", "/add", {"name": "a", "amount": 1}).status != 200
+            return "this node runs Soma 0.6 or older" in late.log
+
+        wait_until(is_rejected, "its commit fails")
+        assert current.get("/get/a") == {"result": 0}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", ["0.2.0", "0.5.0"])
+@pytest.mark.parametrize("joiner", ["old", "current"])
+def test_a_node_of_an_old_release_is_rejected_on_the_bus(
+    version: str, joiner: str, old: Path, tmp_path: Path
+) -> None:
+    with Cluster(old, tmp_path) as cluster:
+        outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
+        outdated.package = released(version, tmp_path)
+        first, second = (current, outdated) if joiner == "old" else (outdated, current)
+        first.start()
+        first.wait_ready()
+        second.start("--join", first.bus)
+        said = "'outdated' runs a version of Soma that is too old"
+        wait_until(lambda: said in current.log, "the current node says why")
+        assert "upgrade it to Soma 0.8.0 first, or stop it" in current.log
+        if joiner == "old":
+            wait_until(lambda: said in outdated.log, "the rejected node says why")
+            assert current.request("POST", "/add", {"name": "a", "amount": 1}).status == 200
+        assert not second.is_ready()
 
 
 @pytest.mark.slow

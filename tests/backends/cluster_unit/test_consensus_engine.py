@@ -141,11 +141,11 @@ def test_expired_entries_are_hidden_until_the_leader_deletes_them() -> None:
         table.expire(node.clock.now)
         assert table.has("x")  # no clock decides on its own
         assert await node.call("get", "brief", "x") is None
-        revision = node.engine.sequencer.revision
+        revision = node.engine.log.revision
         assert table.has("x")  # a reader writes nothing
         await node.engine.wait_durable(node.engine.sweep_on())
         assert not table.has("x")
-        assert node.engine.sequencer.revision == revision + (not node.engine.bypass.is_open)
+        assert node.engine.log.revision == revision + (not node.engine.bypass.is_open)
 
     solo(body)
 

@@ -8,10 +8,9 @@ from msgspec import structs
 
 from somart import SomaError
 from somart.cluster.eventual.shard_search import ShardQuery
-from somart.cluster.replication import remote_reads
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
-from somart.core.protocols.wire.messages import Search, Values, ValuesReply
+from somart.core.protocols.wire.messages import Values, ValuesReply
 from somart.core.storage.index_ranges import IndexUnusable, is_sortable, select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.value_codec import decode
@@ -127,7 +126,7 @@ def test_one_owner_suffices_and_none_is_an_error(how):
 
 
 @pytest.mark.slow
-def test_mixed_types_and_older_peers_require_a_scan():
+def test_mixed_types_and_peers_without_a_result_require_a_scan():
     net = stocked(40)
     host = net.living[0]
     with pytest.raises(IndexUnusable):
@@ -144,21 +143,6 @@ def test_mixed_types_and_older_peers_require_a_scan():
     host.call("put", "odd", {"customer": 3, "at": "soon"})
     _, flags = response(host, lambda done: host.core.reads.search(ORDERS, latest(2), None, 1, done))
     assert not is_sortable(BY_BOTH.columns[1], flags)
-
-
-@pytest.mark.slow
-def test_searches_between_this_version_and_0_2_fall_back_to_a_scan(monkeypatch):
-    host, respond = stocked(5).living[0], remote_reads.respond_to_search
-    old = Search([("customer", "==", 0)], "", False, True, None, None, 9, [])
-    assert not respond(host.core.reads, Values(1, ORDERS, [0], "digests", {}), old).found.indexed
-
-    def without_new_fields(reads, message, sent):
-        reply = respond(reads, message, structs.replace(sent, entries=None))
-        return structs.replace(reply, found=structs.replace(reply.found, flags=None))
-
-    monkeypatch.setattr(remote_reads, "respond_to_search", without_new_fields)
-    assert search(host, latest(0)) is None
-    assert search(host, ShardQuery(), 1) == ["o000"]
 
 
 @pytest.mark.slow

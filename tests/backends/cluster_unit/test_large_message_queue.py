@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from functools import partial
-from unittest.mock import patch
 
 import pytest
 import trio
 from trio.testing import memory_stream_pair
 
 from somart.core.bus.channel import Channel
-from somart.core.protocols.wire import handshake
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.frames import FrameReader, FrameWriter
 from somart.core.protocols.wire.handshake import NONCE_BYTES, Handshake, Hello
 from somart.core.protocols.wire.large_message_queue import (
     CHUNK_BYTES,
-    WHOLE_BYTES,
     LargeMessageQueue,
 )
 from somart.core.protocols.wire.messages import Alive, Message, Signal
@@ -29,23 +26,19 @@ AFTER = Signal("a", 1, "tick", "[1]")
 BEAT = Heartbeat(3, "a~1", 6, 0)
 
 
-def handshakes(fragmentation: bool) -> tuple[Handshake, Handshake]:
+def handshakes() -> tuple[Handshake, Handshake]:
     """Both ends, which have come to trust each other."""
-    with patch.object(handshake, "FRAGMENTATION", fragmentation):
-        ends = [
-            Handshake(Hello("node", name), dials, KEY, name.encode() * NONCE_BYTES, lambda _: None)
-            for name, dials in (("a", True), ("b", False))
-        ]
+    ends = [
+        Handshake(Hello("node", name), dials, KEY, name.encode() * NONCE_BYTES, lambda _: None)
+        for name, dials in (("a", True), ("b", False))
+    ]
     said, turn = ends[0].start(), 1
     while said is not None:
         said, turn = ends[turn].receive(said), 1 - turn
-    assert [end.fragmentation for end in ends] == [fragmentation, fragmentation]
     return ends[0], ends[1]
 
 
-def talk(
-    sent: list[Message], fragmentation: bool, config: ClusterConfig
-) -> tuple[list[Message], str]:
+def talk(sent: list[Message], config: ClusterConfig) -> tuple[list[Message], str]:
     """Post the messages at once. Return those that arrive, and why the link closed."""
     found: list[Message] = []
 
@@ -54,9 +47,7 @@ def talk(
         protection = BusSecurity(secret=KEY)
         channels = [
             Channel(stream, FrameReader(100), shaken, protection, config, dials)
-            for stream, shaken, dials in zip(
-                streams, handshakes(fragmentation), (True, False), strict=True
-            )
+            for stream, shaken, dials in zip(streams, handshakes(), (True, False), strict=True)
         ]
 
         async def receive(batch: list[tuple[Message, int]]) -> None:
@@ -79,28 +70,21 @@ def talk(
 
 def test_only_heartbeats_overtake_a_large_message() -> None:
     sent = [LARGE, AFTER, BEAT, Alive(1, "a", [])]
-    found, reason = talk(sent, fragmentation=True, config=ClusterConfig())
+    found, reason = talk(sent, config=ClusterConfig())
     assert (found, reason) == ([BEAT, Alive(1, "a", []), LARGE, AFTER], "")
-
-
-def test_older_peers_get_one_frame() -> None:
-    sent = [LARGE, AFTER, BEAT]
-    assert talk(sent, fragmentation=False, config=ClusterConfig()) == (sent, "")
 
 
 def test_one_message_may_exceed_the_queue_limit() -> None:
     config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=CHUNK_BYTES * 2)
-    assert talk([LARGE, AFTER, BEAT], fragmentation=True, config=config)[1] == ""
-    found, reason = talk([LARGE, LARGE, AFTER], fragmentation=True, config=config)
+    assert talk([LARGE, AFTER, BEAT], config=config)[1] == ""
+    found, reason = talk([LARGE, LARGE, AFTER], config=config)
     assert found == []
     assert reason.startswith("peer reads too slowly: 2 frames (314")
 
 
 def test_a_queued_message_is_sent_chunk_by_chunk() -> None:
     writer = FrameWriter(2 * CHUNK_BYTES, KEY)
-    held = LargeMessageQueue(writer, fragmentation=True)
-    assert held.most == WHOLE_BYTES
-    assert not LargeMessageQueue(writer, fragmentation=False).most < 2**60
+    held = LargeMessageQueue(writer)
     size = held.add(writer.body(LARGE))
     held.add(writer.body(AFTER))
     reader, found, frames = FrameReader(100), [], 0

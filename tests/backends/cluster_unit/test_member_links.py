@@ -12,7 +12,9 @@ from somart.core.bus.program_fingerprint import digests_of
 from somart.core.http.auth.session_keys import SessionKeyRing
 from somart.core.http.auth.sessions import SessionSigner
 from somart.core.protocols.wire.handshake import FEATURES, Hello
+from somart.core.protocols.wire.io_actions import DropLink
 from somart.core.protocols.wire.messages import EncryptedTables, SessionKey, SessionKeys
+from somart.core.protocols.wire.raft_messages import RaftAnnouncement
 from somart.core.protocols.wire.traffic_tap import summarise
 from somart.core.txn.sessions import Session
 
@@ -56,13 +58,13 @@ def test_replacing_the_own_secret_forgets_the_others(tmp_path):
     assert [key.secret for key in ring_of("z", tmp_path)[0].keys] == [secret("z")]
 
 
-def test_new_secrets_are_passed_on_but_not_to_older_releases(tmp_path):
+def test_new_secrets_are_passed_on(tmp_path):
     links = MemberLinks(
         Mock(take=list), Mock(unfamiliar_encrypted_tables=list), lambda _peer: "", print
     )
     links.session_keys, _ = ring_of("a", tmp_path)
-    for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
-        links.connected(Hello("node", name, features=features), "")
+    for name in "bc":
+        links.connected(Hello("node", name, features=FEATURES), "")
     assert [send.to for send in links.take()] == ["b", "c"]
     for recipients in (["c"], []):
         links.receive("b", SessionKeys([SessionKey(1, secret("b"))]))
@@ -73,8 +75,8 @@ def test_the_names_of_encrypted_tables_precede_all_data_and_are_passed_on():
     raft = Mock(unfamiliar_encrypted_tables=lambda: ["Shop.cards"])
     data = Mock(to="b", message="rows")
     links = MemberLinks(Mock(take=lambda: [data]), raft, lambda _peer: "", print)
-    for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
-        links.connected(Hello("node", name, features=features), "")
+    for name in "bc":
+        links.connected(Hello("node", name, features=FEATURES), "")
     names = EncryptedTables(["Shop.cards"])
     assert [(x.to, x.message) for x in links.take()] == [("b", names), ("c", names), ("b", "rows")]
     for is_new, recipients in ((True, ["c", "b"]), (False, ["b"])):
@@ -101,21 +103,24 @@ def program(is_shared):
     return ProgramSpec(name="shop", cells=(Shop, Users), manifest=ManifestSpec(name="shop"))
 
 
-@pytest.mark.parametrize(
-    ("shares", "formerly_own", "peer_shares", "features", "is_rejected"),
-    [
-        (False, [], True, FEATURES, True),
-        (True, ["Users.names"], False, (), True),
-        (True, ["Users.names"], True, (), False),
-        (True, [], False, (), False),  # for all it knows, the cell is new
-        (False, [], False, (), False),
-    ],
-)
-def test_a_peer_must_agree_on_what_is_shared(
-    shares, formerly_own, peer_shares, features, is_rejected
-):
-    me = Hello("node", "a", digests=digests_of(program(shares)), features=FEATURES)
-    peer = Hello("node", "b", digests=digests_of(program(peer_shares)), features=features)
-    assert (
-        bool(SharingGuard(program(shares), me, formerly_own).rejection_reason(peer)) == is_rejected
-    )
+@pytest.mark.parametrize("shares", [False, True])
+@pytest.mark.parametrize("peer_shares", [False, True])
+def test_a_peer_must_not_share_what_is_this_nodes_own(shares, peer_shares):
+    me = Hello("node", "a", digests=digests_of(program(shares)))
+    peer = Hello("node", "b", digests=digests_of(program(peer_shares)))
+    reason = SharingGuard(program(shares), me).rejection_reason(peer)
+    assert bool(reason) == (peer_shares and not shares)
+
+
+def test_a_peer_of_an_old_release_is_rejected():
+    driver = Mock(take=list, admit=lambda _peer: "")
+    links = MemberLinks(driver, Mock(unfamiliar_encrypted_tables=list), lambda _peer: "", print)
+    assert "upgrade it to Soma 0.8.0 first" in links.admit(Hello("node", "b"))
+    peer = Hello("node", "b", "first process", features=FEATURES)
+    assert links.admit(peer) == ""
+    links.connected(peer, "")
+    links.receive("b", RaftAnnouncement("b~1", spans=True, scoped_keys=True))
+    assert links.take() == [DropLink("b", links.admit(peer))]
+    assert links.admit(peer)
+    assert not driver.receive.called
+    assert links.admit(Hello("node", "b", "upgraded process", features=FEATURES)) == ""

@@ -66,7 +66,7 @@ def build_histories(folder: Path, sharded: bool = False) -> Path:
         source = source.replace(
             "scale {", "scale { shard: registers, accounts, lists, items, probes,"
         )
-    return build(with_probes(source), folder, MANIFEST, edition=None)
+    return build(with_probes(source), folder, MANIFEST)
 
 
 def start_nodes(cluster: Cluster, *urls: str) -> list[ClusterNode]:
@@ -169,7 +169,6 @@ def switch_version(deployed, load: Load) -> None:
             source.replace("on clock()", "on version() { 2 }\non clock()"),
             other,
             MANIFEST,
-            edition=None,
         )
     with killed(node):
         node.package = other / "dist"

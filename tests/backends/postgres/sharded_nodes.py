@@ -10,7 +10,6 @@ import psycopg
 import trio
 
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.database_node import DatabaseSettings, store_of
 from somart.postgres.sharded.resharding import Resharding
@@ -65,8 +64,8 @@ cell Bank {
 
 
 @cache
-def compiled(source=BANK, edition=LATEST):
-    return compile_text(source, path="bank.cell", edition=edition)
+def compiled(source=BANK):
+    return compile_text(source, path="bank.cell")
 
 
 class BankApp:
@@ -83,8 +82,8 @@ class BankApp:
 
 
 @asynccontextmanager
-async def node(urls, source=BANK, data=None, key_file=None, edition=LATEST):
-    spec, log = compiled(source, edition), []
+async def node(urls, source=BANK, data=None, key_file=None):
+    spec, log = compiled(source), []
     store = store_of(spec, DatabaseSettings(DatabaseUrl.of(urls), data, key_file, 1 << 24))
     store.notify = log.append
     with App(spec, store) as app:

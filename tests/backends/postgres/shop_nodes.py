@@ -11,7 +11,6 @@ import trio
 from somac.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App
-from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.store import PostgresStore
 from tests.support.programs import compile_program
@@ -20,8 +19,8 @@ SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 
 
 @cache
-def compiled(body, name="shop", edition=LATEST, types=""):
-    loaded = load_text(f"{types}cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell", edition=edition)
+def compiled(body, name="shop", types=""):
+    loaded = load_text(f"{types}cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell")
     assert loaded.program is not None, loaded.diagnostics
     manifest = Manifest(package=PackageSection(name=name))
     return compile_program(loaded.program, manifest)
@@ -36,8 +35,8 @@ class ShopApp:
 
 
 @asynccontextmanager
-async def node(url, body, edition=LATEST, types="", **options):
-    spec = compiled(body, edition=edition, types=types)
+async def node(url, body, types="", **options):
+    spec = compiled(body, types=types)
     with App(spec, PostgresStore(spec, DatabaseUrl(url), **options)) as app:
         async with app.engine.running(app.events):
             yield ShopApp(app)

@@ -147,7 +147,7 @@ def monthly_runs(node):
 
 @pytest.mark.parametrize("kind", ci_keeps(SCALES, "strong"))
 def test_a_program_moves_to_postgres_and_back(kind, tmp_path, database_url, capsys):
-    package = build(SOURCE.replace("SCALE", SCALES[kind]), tmp_path / "program", edition=None)
+    package = build(SOURCE.replace("SCALE", SCALES[kind]), tmp_path / "program")
     file = tmp_path / "backup"
     with Cluster(package, tmp_path / "before") as cluster:
         first = started(cluster)
@@ -201,7 +201,7 @@ def start_cluster(cluster, key, size):
 
 
 def test_backups_and_dumps_copy_a_database(tmp_path, database_url, postgres_server):
-    package = build(SOURCE.replace("SCALE", SCALES["eventual"]), tmp_path / "program", edition=None)
+    package = build(SOURCE.replace("SCALE", SCALES["eventual"]), tmp_path / "program")
     key, file = tmp_path / "key", tmp_path / "backup"
     key.write_bytes(bytes(32))
     with (
@@ -264,9 +264,7 @@ def expected(name):
 def embedded(tmp_path_factory):
     """A folder with the `backup` and `soma.key` of a standalone program that has no `scale` yet."""
     folder = tmp_path_factory.mktemp("embedded")
-    with Cluster(
-        build(LOCAL.replace("SCALE", ""), folder / "program", edition=None), folder
-    ) as cluster:
+    with Cluster(build(LOCAL.replace("SCALE", ""), folder / "program"), folder) as cluster:
         node = started(cluster)
         for path in ("/fill", "/change", "/note/a"):
             post(node, path)
@@ -291,7 +289,7 @@ def test_a_move_to_postgres_keeps_local_slots_on_one_node(
     assert PASSWORD not in said.out
     assert not query(database_url, "select from soma.tables where name like 'Shop.mine%'")
     source = LOCAL.replace("SCALE", SCALES["strong"] + " on own() { mine.keys }")
-    with Cluster(build(source, tmp_path / "program", MANIFEST, edition=None), tmp_path) as cluster:
+    with Cluster(build(source, tmp_path / "program", MANIFEST), tmp_path) as cluster:
         node = started(cluster, "--database", database_url, "--key-file", embedded / "soma.key")
         assert list(state_of(node)) == json.loads((embedded / "state").read_text())
         assert node.get("/own") == ["a"]

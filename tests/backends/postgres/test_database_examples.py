@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import io
+import random
 import re
+from inspect import iscoroutinefunction
 from itertools import cycle
 
 import pytest
 import trio
 
 from somart import App
+from somart.cell_tests.runner import _TestRunner
 from somart.core.node.database_url import DatabaseUrl
 from somart.postgres.store.store import PostgresStore
-from tests.backends.etcd.etcd_apps import NodesRunner, program
 from tests.project.docs.pages import Shell, type_pages
 from tests.support.paths import ROOT, TESTS
+from tests.support.programs import compile_file
 
 pytestmark = pytest.mark.slow
 
@@ -25,10 +28,18 @@ EXAMPLES = sorted(
 )
 
 
+class _Runner(_TestRunner):
+    """Runs test cells from a thread, on a node that runs in the event loop."""
+
+    def _call(self, cell, method, *args):
+        body = getattr(cell, method)
+        return trio.from_thread.run(cell.app.run, cell, iscoroutinefunction(body), body, args)
+
+
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_the_example_tests_pass_on_postgres(name, database_url):
     spec, out = (
-        program(TESTS / "programs" / name / "app.cell", edition=None),
+        compile_file(TESTS / "programs" / name / "app.cell"),
         io.StringIO(),
     )
 
@@ -37,7 +48,7 @@ def test_the_example_tests_pass_on_postgres(name, database_url):
         store = PostgresStore(spec, DatabaseUrl(database_url), cache=1)
         with App(spec, store) as app:
             async with store.running(app.events):
-                runner = NodesRunner([app], out)
+                runner = _Runner(app, out, out, random.Random(1))
                 for cell in app.tests:
                     await trio.to_thread.run_sync(runner.run_cell, cell, cell.soma_checks)
         return runner.outcomes

@@ -53,6 +53,7 @@ delete from soma.meta where name in ('revision', 'instance', 'sequences')
 """
 LAYOUT_OF_0_2 = """
 alter table soma.rows add shape bytea, add places bytea[];
+alter table soma.tables add layout int, add indexes jsonb;
 alter table soma.tables add complete int not null default 0, add built_to bytea;
 create index on soma.rows (shape) where shape is not null;
 create index on soma.rows ((places[1]), key) where places[1] is not null;
@@ -148,7 +149,7 @@ def test_the_layout_of_0_2_is_dropped_once_its_nodes_have_stopped(database_url):
     old_indexes = "select from pg_indexes where schemaname = 'soma' and indexdef ~ 'places|shape'"
     put(database_url, "a")
     load(database_url, (LAYOUT_OF_0_2 + REVISION_1).encode())
-    with pytest.raises(SomaError, match=r"in use by Soma 0\.2 \(on 'old'\).*stop those nodes"):
+    with pytest.raises(SomaError, match=r"in use by Soma 0\.6 or older \(on 'old'\).*stop them"):
         put(database_url, "x")
     assert not sql(database_url, "select from soma.meta where name = 'revision'")
     load(database_url, b"update soma.nodes set expires = 0")
@@ -158,19 +159,7 @@ def test_the_layout_of_0_2_is_dropped_once_its_nodes_have_stopped(database_url):
     assert len(sql(database_url, old_indexes)) == 2
     put(database_url, "c")
     assert not sql(database_url, old_indexes)
-    assert not sql(database_url, "select from soma.tables where indexes <> '[]'")
     assert keys_of(database_url, "notes") == set("abc")
-
-
-def test_the_commit_procedure_of_earlier_releases_still_works(database_url):
-    put(database_url, "a")
-    table = "(select array[id] from soma.tables where name = 'Bank.notes')"
-    commit = f"""select soma.commit(7, 1, '{{}}', '{{}}', {table}, '{{b}}', '{{%d}}', '{{}}',
-        '{{}}', {table}, '{{33}}', {table}, '{{b}}', '{{5}}', '{{string}}', '{{b}}',
-        '{{0}}', '{{0}}', '{{shape}}', '{{place}}', '{{}}', '{{}}', '[]', null, null, null)"""
-    assert sql(database_url, commit % 4) == [([1],)]
-    assert sql(database_url, commit % 0) == [([],)]
-    assert keys_of(database_url, "notes") == set("ab")
 
 
 @pytest.mark.parametrize("kind", ["dump", "empty", "physical backup"])

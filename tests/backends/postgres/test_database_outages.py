@@ -73,7 +73,7 @@ class Site:
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory):
-    return build(PROGRAM, tmp_path_factory.mktemp("counters"), MANIFEST, edition=None)
+    return build(PROGRAM, tmp_path_factory.mktemp("counters"), MANIFEST)
 
 
 @pytest.fixture(scope="module")

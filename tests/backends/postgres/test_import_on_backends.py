@@ -27,7 +27,7 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
     urls = " ".join(request.getfixturevalue("shard_urls")[:databases] if databases else ())
     program, file = tmp_path / "app.cell", tmp_path / "users.csv"
     program.write_text(SOURCE.replace("SHARD", "shard: users," if databases > 1 else ""))
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     rows = "".join(f"{n},user {n},open\n" for n in range(100, 701))
     file.write_text(f"id,name,status\n{rows}5000,user 100,open\n")
     with ExitStack() as stack:
@@ -65,7 +65,7 @@ def test_an_import_warns_if_only_the_environment_names_its_database(
     is_dry_run, database_url, tmp_path, monkeypatch, capsys
 ):
     (tmp_path / "main.cell").write_text(SOURCE.replace("SHARD", ""))
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "users.csv").write_text("id,name\n1,ann\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATABASE_URL", database_url)

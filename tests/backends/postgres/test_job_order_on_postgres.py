@@ -42,7 +42,7 @@ CHANGES = 24
 def test_jobs_of_concurrent_requests_run_in_commit_order(tmp_path, request, setup, monkeypatch):
     program = tmp_path / "app.cell"
     program.write_text(PROGRAM.replace("SECRET", ", encrypted" if setup == "encrypted" else ""))
-    (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\n')
     (tmp_path / "soma.key").write_bytes(b"k" * 32)
     monkeypatch.setenv("SOMA_KEY_FILE", str(tmp_path / "soma.key"))
     if setup == "shards":
@@ -74,7 +74,7 @@ def test_a_backlog_that_is_too_long_for_an_encrypted_cell_is_reported(
     }
     on logs()"""
     program.write_text(PROGRAM.replace("SECRET", ", encrypted").replace("on logs()", backlog))
-    (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\n')
     (tmp_path / "soma.key").write_bytes(b"k" * 32)
     monkeypatch.setenv("SOMA_KEY_FILE", str(tmp_path / "soma.key"))
     with ServedNode(tmp_path, "a", database_url, program=program) as node:

@@ -253,7 +253,7 @@ def test_soma_run_calls_a_handler_beside_a_node(tmp_path, database_url, monkeypa
         on add(name: String) { notes.set(name, name)  notes.keys }
         on size() [bypass_policies] { notes.len }
     }""")
-    (tmp_path / "soma.toml").write_text('[package]\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text("[package]\n")
     monkeypatch.chdir(tmp_path)
     run = ["run", str(program), "--database", database_url, "add"]
     assert run_command([*run, "bob"]) == 0

@@ -71,9 +71,7 @@ class Service:
         self.backend, self.folder, self._urls = backend, folder, urls
         self.program = folder / "app.cell"
         keys = folder / "keys"
-        (folder / "soma.toml").write_text(
-            f'[package]\nedition = "2027"\n[auth]\nkeys = "file:{keys}"\n'
-        )
+        (folder / "soma.toml").write_text(f'[package]\n[auth]\nkeys = "file:{keys}"\n')
         _, text = self.soma("auth", "new", "ann", "--role", "operator", "--keys", keys)
         self._key = {"Authorization": "Bearer " + re.search(r"soma_\S+", text)[0]}
 

@@ -201,7 +201,7 @@ def test_a_policy_with_a_cookie_or_a_token(serving, page, tmp_path, has_cookie):
     source = NOTES.replace("LOGIN", leave if has_cookie else "{ token: issue_token(name) }")
     (tmp_path / "main.cell").write_text(source)
     secret = f'[auth{"" if has_cookie else ".jwt"}]\nsecret = "env:SECRET_KEY"'
-    (tmp_path / "soma.toml").write_text(f'[package]\nname = "notes"\nedition = "2028"\n{secret}')
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "notes"\n{secret}')
     with serving(tmp_path, "") as client:
         post(client, "enter", name="bob")
         login = client.post("enter", json={"name": "ann"})

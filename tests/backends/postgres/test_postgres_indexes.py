@@ -123,7 +123,7 @@ def test_lookups_ranges_and_counts_share_one_statement(database_url, monkeypatch
 
     async def test():
         # With an edition, the migration fence adds statements of its own.
-        async with node(database_url, ROWS, edition=None) as one:
+        async with node(database_url, ROWS) as one:
             await one("fill", 30)
             one.store.index(table := one.store.tables["Shop.rows"], [BY_GROUP])
             await build(one)

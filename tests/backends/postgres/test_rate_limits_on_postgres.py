@@ -22,7 +22,7 @@ cell Files {
 
 
 def test_two_nodes_admit_exactly_the_limit(tmp_path, database_url):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (program := tmp_path / "app.cell").write_text(PROGRAM)
     with (
         ServedNode(tmp_path, "a", database_url, program=program).wait_ready() as first,
@@ -48,7 +48,7 @@ cell Accounts {
 
 
 def test_two_nodes_count_only_failures_and_see_a_reset(tmp_path, database_url):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (program := tmp_path / "app.cell").write_text(LOGINS)
     with (
         ServedNode(tmp_path, "a", database_url, program=program).wait_ready() as first,

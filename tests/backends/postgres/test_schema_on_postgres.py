@@ -1,7 +1,5 @@
 """The stored schema, former names and defaults on PostgreSQL, with one and several databases."""
 
-from dataclasses import replace
-
 import psycopg
 import pytest
 
@@ -29,7 +27,7 @@ DECLARED = (
 
 
 def opened(text, url):
-    program = replace(load_text(text).program, edition="2027", analyses={})
+    program = load_text(text).program
     spec = compile_program(program)
     return open_app(spec, None, database=url)
 

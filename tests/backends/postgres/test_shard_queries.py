@@ -182,5 +182,5 @@ def test_a_snapshot_is_void_if_a_prepared_transaction_has_ended_since(shard_urls
     ],
 )
 def test_the_verdict_needs_a_rule_for_all_rows(old, new, scope):
-    program = load_text(PROGRAM.replace(old, new), "notes.cell", edition="2028").program
+    program = load_text(PROGRAM.replace(old, new), "notes.cell").program
     assert {routing.name: routing.scope for routing in routings(program)}["newest"] == scope

@@ -1,4 +1,4 @@
-"""Editions, renames, migrations and the operator's commands on three databases."""
+"""Renames, migrations and the operator's commands on three databases."""
 
 from __future__ import annotations
 
@@ -60,9 +60,9 @@ cell Bank {
 """
 
 
-def test_the_fence_of_an_edition_is_read_in_the_shard_of_the_transaction(shard_urls, statements):
+def test_the_migration_fence_is_read_in_the_shard_of_the_transaction(shard_urls, statements):
     async def test():
-        async with node(shard_urls, OLD, edition="2027") as bank:
+        async with node(shard_urls, OLD) as bank:
             for name, url in zip("123", shard_urls, strict=True):
                 for key in bank.keys_in(name, 2):
                     statements.clear()
@@ -79,12 +79,12 @@ def test_a_renamed_slot_stays_in_place_and_a_migration_covers_all_shards(shard_u
     ids = [str(number) for number in range(30)]
 
     async def test():
-        async with node(shard_urls, OLD, edition="2027") as old:
+        async with node(shard_urls, OLD) as old:
             for one in ids:
                 await old("join", {"id": one})
         placed = [keys_of(url, "accounts") for url in shard_urls]
         assert all(placed)
-        async with node(shard_urls, NEW, edition="2027") as new:
+        async with node(shard_urls, NEW) as new:
             assert not new.log
             assert await new("show", {"id": "7"}) == [100, "4711", 4711]
             await run_pending(new.app, print)

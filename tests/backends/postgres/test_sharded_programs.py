@@ -45,7 +45,7 @@ def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypa
 
     async def test():
         # With an edition, the copy that serves `next_id` also serves the migration fence.
-        async with node(shard_urls, SHARDED, edition=None) as shop:
+        async with node(shard_urls, SHARDED) as shop:
             for a, b in [(1, 2), (2, 5), (3, 4), (7, 3), (9, 6), (12, 8)]:
                 for name in verdicts:
                     used.clear()

@@ -1,4 +1,4 @@
-"""Edition 2028 shares cells without `scale`, and older programs are told what is per process."""
+"""PostgreSQL shares cells without `scale`, and a node says what is per process."""
 
 import pytest
 import trio
@@ -50,13 +50,13 @@ cell Cache {
 
 
 def project(folder, source):
-    (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "shop"\n')
     (folder / "app.cell").write_text(source)
     return folder / "app.cell"
 
 
-def warnings(edition):
-    spec = compiled(SHOP.replace("cell Shop {", "cell Shop { scale { replicas: 1 }"), edition)
+def warnings():
+    spec = compiled(SHOP.replace("cell Shop {", "cell Shop { scale { replicas: 1 }"))
     lines = per_process_warnings(spec, database_tables_of(spec))
     return {line.split()[2][:-1]: line.partition("its own ")[2].partition(";")[0] for line in lines}
 
@@ -64,12 +64,7 @@ def warnings(edition):
 @pytest.mark.slow
 def test_the_warning_names_timers_ids_and_slots():
     cache = "timer `every 3600000ms`, next_id() counter"
-    assert warnings("2027") == {
-        "Front": "slot 'recent', next_id() counter",
-        "Billing": "timer `after 10ms`, next_id() counter",
-        "Cache": cache,
-    }
-    assert warnings("2028") == {"Front": "slot 'recent'", "Cache": cache}
+    assert warnings() == {"Front": "slot 'recent'", "Cache": cache}
 
 
 @pytest.mark.slow
@@ -133,18 +128,17 @@ def test_a_loop_is_reported_only_while_it_keeps_failing():
     assert not loops.failing()
 
 
-def test_an_edition_upgrade_leaves_the_ids_of_local_rows_on_their_disk():
+def test_the_ids_of_local_rows_stay_on_their_disk():
     source = """cell Log {
         memory { lines: Map<String, Int> [persistent, local]  seen: Map<String, Int> }
         on add() { lines.set(next_id(), 1) }
     }"""
-    old, new = (database_tables_of(compiled(source, edition)) for edition in ("2027", "2028"))
-    assert old == new
-    assert "Log.#next_id" in database_tables_of(compiled(source.replace(", local", ""), "2028"))
+    assert "Log.#next_id" not in database_tables_of(compiled(source))
+    assert "Log.#next_id" in database_tables_of(compiled(source.replace(", local", "")))
 
 
 def test_a_job_whose_commit_is_always_rejected_fails():
-    app, runs = App(compiled("cell A { on f() { 1 } }", "2028"), StandaloneEngine(None)), []
+    app, runs = App(compiled("cell A { on f() { 1 } }"), StandaloneEngine(None)), []
 
     def rejected():
         runs.append(1)

@@ -59,8 +59,8 @@ cell Shop {
 ORDER = {"id": "o1", "total": 2**70, "rate": 0.1, "paid": None, "key": b"\0\xff", "lines": [1, 2]}
 
 
-def compiled(source, edition=None):
-    return compile_text(source, path="shop.cell", edition=edition)
+def compiled(source):
+    return compile_text(source, path="shop.cell")
 
 
 @pytest.fixture
@@ -291,7 +291,7 @@ def typed_shop(declared):
         memory { rows: Map<Int, Row> [persistent]  items: List<TYPE> [persistent] }
         on put(item: TYPE) { rows.set(next_id(), { item })  items.append(item) }
     }"""
-    return compiled(source.replace("TYPE", declared), "2028")
+    return compiled(source.replace("TYPE", declared))
 
 
 @pytest.mark.parametrize("name", SCALARS)
@@ -325,7 +325,7 @@ def test_ordinary_values_need_no_plpgsql(start, sql):
             names.set(1, note)
         }
     }"""
-    start(("put", 'é "a"\n'), spec=compiled(source, "2028"))
+    start(("put", 'é "a"\n'), spec=compiled(source))
     query = "select r.json, total, day, at, tags, note, value from shop_rows r, shop_names"
     expected = sql(query)
     assert [str(row[1]) for row in expected] == ["-1.50"] * 2
@@ -411,7 +411,7 @@ def rows_read(plan):
 
 
 def test_a_lookup_by_key_reads_one_row(start, sql, analyst):
-    assert start(("fill",), spec=compiled(KEYED, "2028")) == []
+    assert start(("fill",), spec=compiled(KEYED)) == []
     sql("analyze soma.rows")
     sql(f"grant usage on schema soma_views to {analyst.role}")
     sql(f"grant select on all tables in schema soma_views to {analyst.role}")
@@ -432,7 +432,7 @@ def test_a_tuple_key_has_a_column_per_component(start, sql):
     keys += [(1, "\0abcdefg"), (2, "a1x 'b")]
     time = "2028-02-29T09:30:00.12345600Z"
     calls = [("put", *key) for key in keys]
-    start(*calls, ("at", time, "2028-02-29"), spec=compiled(KEYED, "2028"))
+    start(*calls, ("at", time, "2028-02-29"), spec=compiled(KEYED))
     shown = {(n if n < 2**63 else None, s.replace("\0", "\ufffd")) for n, s in keys}
     assert set(sql("select key_1, key_2 from shop_pairs")) == shown
     assert set(sql("select key_2, key_1 from shop_names")) == shown
@@ -442,9 +442,9 @@ def test_a_tuple_key_has_a_column_per_component(start, sql):
 
 
 def test_a_new_field_keeps_the_views_on_a_tuple_key(start, sql):
-    start(("put", 1, "a"), spec=compiled(KEYED, "2028"))
+    start(("put", 1, "a"), spec=compiled(KEYED))
     sql("create view public.report as select key_2 from shop_pairs")
-    assert start(spec=compiled(KEYED.replace("Row { n", "Row { note: String?, n"), "2028")) == []
+    assert start(spec=compiled(KEYED.replace("Row { n", "Row { note: String?, n"))) == []
     assert sql("select note, report.key_2 from shop_pairs, public.report") == [(None, "a")]
 
 

@@ -14,7 +14,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "app"\nentry = "main.cell"\n'
 PROGRAM = """
 cell type Note { topic: String, text: String }
 

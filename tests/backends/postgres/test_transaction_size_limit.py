@@ -25,7 +25,7 @@ PROGRAM = """cell Mail {
 @pytest.mark.parametrize("fixture", ["database_url", "shard_urls"])
 def test_a_large_transaction_is_rejected(tmp_path, request, monkeypatch, fixture):
     monkeypatch.setenv("SOMA_TRANSACTION_SIZE", "0.25MiB")
-    (tmp_path / "soma.toml").write_text('[package]\nname = "mail"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "mail"\n')
     (program := tmp_path / "app.cell").write_text(PROGRAM)
     urls, large = request.getfixturevalue(fixture), "x" * 100_000
     url = urls if isinstance(urls, str) else " ".join(urls)

@@ -195,9 +195,7 @@ def test_a_stop_drops_no_response(serve, database_url):
 
 
 def test_a_second_signal_ends_the_workers_of_a_built_package(serve, tmp_path, monkeypatch):
-    package = build(
-        SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored", edition=None
-    )
+    package = build(SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored")
     monkeypatch.setenv("PYTHONPATH", str(package))
     with serve("--workers", "2", command=["-m", "nodes"]) as node:
         assert spread(node, 4) == {"web-1": 2, "web-2": 2}
@@ -223,7 +221,7 @@ def test_workers_that_cannot_start_give_one_error(serve):
 
 
 def test_a_bulk_import_stays_with_one_worker(tmp_path, database_url, capsys):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     program, source = tmp_path / "counter.cell", tmp_path / "rows.csv"
     program.write_text(SOURCE)
     source.write_text("key,value\n" + "".join(f"k{n},{n}\n" for n in range(600)))

@@ -21,7 +21,6 @@ from somart.core.node.single_node import NodeAddresses
 from somart.core.protocols.wire.clocks import SystemClock
 from somart.core.txn.event_hub import Event
 from somart.postgres.database_node import DatabaseSettings, store_of
-from tests.backends.etcd.etcd_apps import nodes
 from tests.backends.stores.embedded_cluster import CONFIG, embedded_nodes
 from tests.support.engine_shells import Bystander
 from tests.system.simulation.remote_database import RemoteDatabase
@@ -107,17 +106,6 @@ def of_three(folder: Path, count: int = 3) -> Host:
     return host
 
 
-def on_etcd(endpoints: tuple[str, ...]) -> Host:
-    """Two nodes on members of etcd."""
-
-    @asynccontextmanager
-    async def host(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
-        async with nodes(spec, endpoints, 2) as found:
-            yield [node.app for node in found]
-
-    return host
-
-
 class Calls:
     """Calls of handlers: each goes to the next node."""
 
@@ -181,7 +169,6 @@ BACKENDS = {
     "sqlite": (on_disk, STRONG),
     "raft-1": (lambda _: embedded, STRONG),
     "raft-3": (of_three, STRONG),
-    "etcd": (on_etcd, STRONG),
     "postgres": (on_postgres, STRONG),
     "postgres-eventual": (on_postgres, "shard: rows, consistency: eventual"),
     "postgres-shards": (on_postgres, f"shard: rows, brief, kept, {STRONG}"),
@@ -194,5 +181,5 @@ BACKENDS = {
 
 def host_of(name, request):
     make = BACKENDS[name][0]
-    needs = {on_etcd: "endpoints", on_postgres: "database_url"}.get(make, "tmp_path")
+    needs = "database_url" if make is on_postgres else "tmp_path"
     return make(request.getfixturevalue("shard_urls" if name == "postgres-shards" else needs))

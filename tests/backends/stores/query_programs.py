@@ -6,8 +6,8 @@ from somac.load import load_text
 from somac.typecheck import infer
 
 
-def loaded(text, edition):
-    found = load_text(text, "shop.cell", edition=edition)
+def loaded(text):
+    found = load_text(text, "shop.cell")
     assert found.program is not None, found.diagnostics
     assert not infer(found.program).mismatches
     return found.program

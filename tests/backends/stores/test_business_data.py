@@ -7,15 +7,15 @@ import pytest
 import trio
 
 from somart import SomaError
-from tests.backends.etcd.etcd_apps import program
 from tests.backends.stores.engine_hosts import on_disk, run, standalone
+from tests.support.programs import compile_file
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
 def spec():
-    return program(Path(__file__).with_name("business_data.cell"), edition=None)
+    return compile_file(Path(__file__).with_name("business_data.cell"))
 
 
 async def race(call, email):
@@ -37,7 +37,7 @@ async def race(call, email):
 
 async def unique_fields(call):
     assert await race(call, "scanned") == [200] + [409] * 5
-    for start in (0, 100, 200):  # enough rows for an index, in transactions that etcd accepts
+    for start in (0, 100, 200):  # enough rows for an index
         await call("fill", start)
     assert await race(call, "indexed") == [200] + [409] * 5
     with pytest.raises(SomaError, match=r"unique\(email\) of slot 'users' violated"):

@@ -10,18 +10,16 @@ import trio
 
 from somart import ProgramSpec, SomaError
 from somart.core.errors import CONFLICT
-from tests.backends.stores.engine_hosts import Calls, Heard, Host, of_three, on_etcd, run
+from tests.backends.stores.engine_hosts import Calls, Heard, Host, of_three, run
 
 pytestmark = pytest.mark.slow
 
 CLIENTS, ADDITIONS = 100, 2
 
 
-@pytest.fixture(params=["embedded", "etcd"])
-def several(request: pytest.FixtureRequest, tmp_path: Path) -> Host:
-    """The engines on which nodes can be in each other's way."""
-    if request.param == "etcd":
-        return on_etcd(request.getfixturevalue("endpoints"))
+@pytest.fixture
+def several(tmp_path: Path) -> Host:
+    """Nodes that can be in each other's way."""
     return of_three(tmp_path)
 
 

@@ -1,4 +1,4 @@
-"""Memory behaves the same on every engine: standalone, Raft with one or three nodes, and etcd."""
+"""Memory behaves the same on every engine: standalone, Raft and PostgreSQL."""
 
 from __future__ import annotations
 

@@ -23,9 +23,7 @@ def wait(calls: Calls, milliseconds: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "host", ["standalone", "embedded", "embedded in three", "etcd"], indirect=True
-)
+@pytest.mark.parametrize("host", ["standalone", "embedded", "embedded in three"], indirect=True)
 def test_manually_moved_entities_do_not_hide_late_ones(host: Host, spec: ProgramSpec) -> None:
     async def test(calls: Calls) -> None:
         await calls("pay_all", [*QUICK, *HELPED, "z"])

@@ -28,14 +28,14 @@ from tests.system.simulation.random_pipelines import (
 pytestmark = pytest.mark.slow
 
 SEED = os.environ.get("TEST_SEED", "")
-DIALECTS = [("2027", "String"), ("2028", "Int"), ("2028", "String")]
+KEY_TYPES = ["String", "Int"]
 
 
-def compare_with_naive(host, rng, dialect, scale, count, has_indexes=True):
+def compare_with_naive(host, rng, key_type, scale, count, has_indexes=True):
     queries = [RandomQuery(rng, REPORTS if at % 3 == 2 else ENDS) for at in range(count)]
     texts = [one.handlers(f"q{at}", rng.choice(FORMS)) for at, one in enumerate(queries)]
     naive = [one.handlers(f"naive{at}", "naive") for at, one in enumerate(queries)]
-    program = loaded(program_text(texts + naive, dialect[1], scale), dialect[0])
+    program = loaded(program_text(texts + naive, key_type, scale))
     costs = {one.name: one.cost for one in cost_verdicts(program)}
     assert sum(not costs[f"q{at}"].growth for at in range(count)) >= count // 12
 
@@ -76,7 +76,7 @@ def test_plans_give_naive_results_within_their_verdicts(backend, request):
     scale = BACKENDS[backend][1]
     scale = f"scale {{ replicas: 3, {scale.replace('brief, kept', 'marks')}, tolerance: 1 }}"
     rng = Random(SEED + backend)
-    compare_with_naive(host_of(backend, request), rng, rng.choice(DIALECTS), scale, 24)
+    compare_with_naive(host_of(backend, request), rng, rng.choice(KEY_TYPES), scale, 24)
 
 
 @pytest.fixture
@@ -101,11 +101,11 @@ def only_packaged_plans(monkeypatch):
 
 
 @pytest.mark.usefixtures("only_packaged_plans")
-@pytest.mark.parametrize("dialect", [*DIALECTS, (None, "String")])
-def test_short_pages_change_no_result(dialect, monkeypatch):
+@pytest.mark.parametrize("key_type", KEY_TYPES)
+def test_short_pages_change_no_result(key_type, monkeypatch):
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
     monkeypatch.setattr(limits, "QUERY_PROBE_KEYS", 4)
-    compare_with_naive(standalone, Random(f"{SEED}{dialect}"), dialect, "", 50)
+    compare_with_naive(standalone, Random(f"{SEED}{key_type}"), key_type, "", 50)
 
 
 def test_queries_scan_while_their_indexes_are_unusable(monkeypatch):
@@ -114,17 +114,17 @@ def test_queries_scan_while_their_indexes_are_unusable(monkeypatch):
 
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 7)
     monkeypatch.setattr(Transaction, "read_index", unusable)
-    compare_with_naive(standalone, Random(SEED), ("2028", "Int"), "", 50, has_indexes=False)
+    compare_with_naive(standalone, Random(SEED), "Int", "", 50, has_indexes=False)
 
 
-@pytest.mark.parametrize(("edition", "key"), DIALECTS[:2])
-def test_extracting_a_let_or_a_helper_keeps_the_plan(edition, key):
-    rng = Random(SEED + edition)
+@pytest.mark.parametrize("key", KEY_TYPES)
+def test_extracting_a_let_or_a_helper_keeps_the_plan(key):
+    rng = Random(SEED + key)
     queries = [RandomQuery(rng) for _ in range(40)]
 
     def planned(form):
         handlers = [one.handlers(f"q{at}", form) for at, one in enumerate(queries)]
-        program = loaded(program_text(handlers, key), edition)
+        program = loaded(program_text(handlers, key))
         found = {plan.body.name.strip("_"): plan.lines for plan in plans(program)}
         costs = {one.name: one.cost for one in cost_verdicts(program)}
         return {name: (found[name], costs[name].growth or str(costs[name])) for name in found}

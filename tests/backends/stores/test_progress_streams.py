@@ -15,13 +15,13 @@ from somart.core.context.job_context import ATTEMPT, Attempt
 from somart.core.errors import UNKNOWN
 from somart.core.http.servers.progress_follower import ProgressFollower
 from somart.core.txn.outbox.progress_log import Source, stream_id
-from tests.backends.etcd.etcd_apps import program
 from tests.backends.stores.engine_hosts import run, standalone
+from tests.support.programs import compile_file
 
 
 @pytest.fixture(scope="module")
 def spec():
-    return program(Path(__file__).with_name("streams.cell"), edition=None)
+    return compile_file(Path(__file__).with_name("streams.cell"))
 
 
 class Client:

@@ -240,10 +240,9 @@ async def commits_after(backend, read, change):
 
 async def a_commit_validates_exactly_what_was_read(backend):
     """Without `strong` this holds within one node, and of a sharded table for single keys."""
-    for read, related, unrelated, kind in VALIDATION[: 3 if backend.name == "sharded" else None]:
+    for read, related, unrelated, _ in VALIDATION[: 3 if backend.name == "sharded" else None]:
         assert not await commits_after(backend, read, related), related
-        if kind is POINT or backend.name != "etcd":  # etcd cannot look into rows
-            assert await commits_after(backend, read, unrelated), unrelated
+        assert await commits_after(backend, read, unrelated), unrelated
 
 
 async def a_delete_invalidates_the_readers_on_its_node(backend):

@@ -66,7 +66,7 @@ def source(scale="", properties="", reports=REPORTS):
 
 @cache
 def compiled(text):
-    return compile_program(loaded(text, "2028"))
+    return compile_program(loaded(text))
 
 
 def spec_for(backend, *args):

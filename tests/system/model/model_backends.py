@@ -15,7 +15,6 @@ from somart import App
 from somart.core.backends.sqlite.disk_writer import LocalDisk
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.sim.simulated_app import StandaloneProcess
-from tests.system.model.etcd_cluster import record_on_etcd
 from tests.system.model.forwarding_cluster import record_with_forwarding
 from tests.system.model.postgres_cluster import record_on_postgres
 from tests.system.model.remote_nodes import record_on_remote_store
@@ -44,7 +43,7 @@ class Backend:
     """Whether its runs last long enough for jobs, timers and expiry."""
     local_memory: bool = True
     has_backup: bool = True
-    """Whether `soma backup` covers its data. etcd is backed up with `etcdctl`."""
+    """Whether `soma backup` covers its data."""
     on_postgres: bool = False
     """There, all replicated memory is `strong`, and other persistent memory must say `local`."""
     databases: int = 1
@@ -146,7 +145,6 @@ BACKENDS = {
         Backend("raft-3", _members, "strong", 3, CLUSTER_FAULTS),
         _remote("remote-1"),
         _remote("remote-3", nodes=3),
-        Backend("etcd", record_on_etcd, "strong", 3, timed=False, has_backup=False),
         _postgres("postgres-1", consistency="strong"),
         _postgres("postgres-3", consistency="strong", nodes=3),
         _postgres("postgres-eventual", consistency="eventual", nodes=3),

@@ -39,8 +39,8 @@ SMALL_LIMITS = {
 
 
 @lru_cache(maxsize=32)
-def _compile(source, edition):
-    loaded = load_text(source, "generated.cell", edition=edition)
+def _compile(source):
+    loaded = load_text(source, "generated.cell")
     assert loaded.program is not None, f"{loaded.diagnostics}\n{source}"
     errors = [
         one for one in check_program(loaded.program, Manifest()) if one.severity is Severity.ERROR
@@ -83,7 +83,7 @@ class Trial:
         self.history = None
 
     def _spec(self, upgraded):
-        return _compile(self.program.source(upgraded), self.program.edition)
+        return _compile(self.program.source(upgraded))
 
     def mismatch(self, scenario=None):
         """Run the scenario. Return how it differs from the model, or "" if it does not."""

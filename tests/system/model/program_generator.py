@@ -20,8 +20,6 @@ CELL = "Generated"
 FAILED = "failed"
 """The recorded result of an operation that raised an error."""
 PARAMETERS = "n: Int, k: String, v: Int"
-OLDER_EDITIONS = {11: None, 15: "2027"}
-"""The programs that are not in edition 2028, by their seed modulo 16."""
 
 
 class Step(NamedTuple):
@@ -60,7 +58,6 @@ class Program:
 
     def __init__(self, seed, backend):
         self._rng, self._backend = Random(f"program/{seed}"), backend
-        self.edition = OLDER_EDITIONS.get(seed % 16, "2028")
         kinds = self._draw(FEATURES, self._rng.randint(2, 4))
         if seed % 4 == 1:
             kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from somart.standalone.restore import _RestoreWriter
-from tests.backends.etcd.etcd_members import needs_etcd
 from tests.support.postgres import needs_postgres
 from tests.system.model.features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
 from tests.system.model.features.base import KEYS
@@ -28,9 +27,8 @@ SEEDS = {
     "postgres-sharded": [19],
 }
 """On PostgreSQL, seeds without an outage of all nodes, which can outlast a run in real time."""
-SERVERS = {"etcd": needs_etcd, "postgres": needs_postgres}
 TRIALS = [
-    pytest.param(name, seed, marks=SERVERS.get(name.partition("-")[0], ()))
+    pytest.param(name, seed, marks=needs_postgres if name.startswith("postgres") else ())
     for name in BACKENDS
     for seed in SEEDS.get(name, [10])
 ]

@@ -3,7 +3,6 @@
 import pytest
 
 from somac.load import load_text
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_program
 from tests.system.simulation.scripted import Stage
 
@@ -39,5 +38,5 @@ def test_only_causal_reads_stay_in_sequence(level):
         trips = [metrics["Orders", name].round_trips for name in ("joined", "looped")]
         assert min(trips) > 10 if level == "causal" else max(trips) <= 2, trips
 
-    program = load_text(SOURCE.replace("LEVEL", level), "orders.cell", edition=LATEST).program
+    program = load_text(SOURCE.replace("LEVEL", level), "orders.cell").program
     Stage(compile_program(program), 3, 1).direct(script)

@@ -46,7 +46,7 @@ def reruns(stage, handler):
 
 
 def revision(stage, machine):
-    return stage.member(machine).engine.sequencer.revision
+    return stage.member(machine).engine.log.revision
 
 
 @pytest.mark.parametrize("through", [0, 1], ids=["leader", "follower"])
@@ -149,7 +149,7 @@ def test_readers_of_expired_rows_write_nothing():
     async def script(stage, leader, follower, _):
         await stage.ask(leader, "login", 50)
         # The sweep has not come yet.
-        stage.member(leader).engine.sequencer.overdue = lambda table: []
+        stage.member(leader).engine.log.overdue = lambda table: []
         await stage.wait(11_000)
         before = revision(stage, leader)
         assert (await stage.ask(follower, "logged_in")).result == [None, 0]
@@ -161,7 +161,7 @@ def test_readers_of_expired_rows_write_nothing():
 def test_writing_an_expired_row_again_conflicts_with_a_count():
     async def script(stage, leader, one, other):
         await stage.ask(leader, "login", 2)
-        stage.member(leader).engine.sequencer.overdue = lambda table: []
+        stage.member(leader).engine.log.overdue = lambda table: []
         await stage.wait(11_000)
         calls = [stage.call(one, "renew", "s0"), stage.call(other, "renew", "s1")]
         await stage.wait(500)

@@ -16,7 +16,6 @@ from somac.deploy import deployment_spec, files_for
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.cluster.membership.seed_survey import undecided_seeds
-from somart.core.base.editions import LATEST
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from tests.support.programs import compile_program
 from tests.system.simulation.scripted import Stage
@@ -36,7 +35,7 @@ CONFIG = ClusterConfig().adjusted({"heartbeat_ms": 1_000, "dead_ms": 5_000, "for
 @cache
 def deployment(platform, consistency):
     """Return the compiled program, and the seeds in its generated file."""
-    program = load_text(PROGRAM.replace("LEVEL", consistency), "app.cell", edition=LATEST).program
+    program = load_text(PROGRAM.replace("LEVEL", consistency), "app.cell").program
     files = files_for(platform, deployment_spec(program, Manifest(), "app", "app.cell"))
     (seeds,) = re.findall(r"SOMA_SEEDS(?::|\s+value:) (\S+)", files[f"{platform}.yaml"])
     return compile_program(program), seeds.split(",")

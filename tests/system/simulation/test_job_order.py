@@ -9,10 +9,10 @@ from functools import cache
 from random import Random
 
 import pytest
-import somart.std
 import trio
 import trio.testing
 
+import somart.core.std
 from somart import App
 from somart.core.base import limits
 from somart.core.executor.operator_actions import QUEUE
@@ -87,7 +87,7 @@ class Receiver:
 @pytest.fixture
 def receiver(monkeypatch):
     made = Receiver()
-    monkeypatch.setattr(somart.std, "http_post", made.post)
+    monkeypatch.setattr(somart.core.std, "http_post", made.post)
     for name, value in (("KEY_WINDOW", 2), ("HINTS_PER_TURN", 4), ("FAMILY_WINDOW", 8)):
         monkeypatch.setattr(limits, name, value)
     return made

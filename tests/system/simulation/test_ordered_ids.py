@@ -6,9 +6,6 @@ from functools import partial
 
 import pytest
 
-from somart.cluster.raft_voters import VoterManager
-from somart.cluster.strong.log_ids import LogIds
-from somart.core.protocols.id_ranges import REGION_FIRST
 from somart.sim.client_operations import OK
 from somart.sim.cluster_clients import ClusterWorkload
 from somart.sim.cluster_invariants import duplicate_ids, unordered_ids
@@ -120,53 +117,3 @@ def test_the_last_member_keeps_counting_after_its_peers_have_left():
         assert ids == list(range(ids[0], ids[0] + 6))
 
     play(script, nodes=2)
-
-
-@pytest.fixture
-def older(monkeypatch):
-    """The names of the nodes that take their ids from blocks and say so, as Soma 0.5 does."""
-    names, receive, orders = set(), VoterManager.on_announcement, LogIds.orders_ids
-
-    def on_announcement(self, peer, message):
-        receive(self, peer, message)
-        if peer in names:
-            self._service.ordered_id_members.pop(message.sender, None)
-
-    def orders_ids(self, counter):
-        return self._log._shared.node_id not in names and orders(self, counter)
-
-    def may_hand_over(self, name):
-        # In an upgrade they are members already, so the others must not form a cluster before them.
-        return hands_over(self, name) and len(self._log.service.raft.configuration.members()) == 3
-
-    hands_over = LogIds._may_hand_over
-    monkeypatch.setattr(LogIds, "_may_hand_over", may_hand_over)
-    monkeypatch.setattr(VoterManager, "on_announcement", on_announcement)
-    monkeypatch.setattr(LogIds, "orders_ids", orders_ids)
-    return names
-
-
-def test_the_log_takes_over_after_an_upgrade_and_stays_apart_after_a_rollback(older):
-    async def script(stage):
-        last = stage.machines[-1]
-        # Without a block, a node would take its ids from its own region.
-        allocators = [stage.member(machine).engine.shared.ids for machine in stage.machines]
-        await stage.until(lambda: not any(ids.is_awaiting_block for ids in allocators))
-        mixed = await draw(stage, stage.machines * 2)
-        assert mixed != sorted(mixed)
-        last.crash()
-        older.clear()
-        await restart(stage, last)
-        await stage.until(
-            lambda: all(stage.member(m).engine.ordered_ids.is_in_use for m in stage.up)
-        )
-        upgraded = await draw(stage, stage.machines * 2)
-        assert [max(mixed), *upgraded] == sorted([max(mixed), *upgraded])
-        last.crash()
-        older.add(last.name)
-        await restart(stage, last)
-        *current, rolled_back = await draw(stage, stage.machines)
-        assert upgraded[-1] < current[0] < current[1] < REGION_FIRST <= rolled_back
-
-    older.add("n3")
-    play(script)

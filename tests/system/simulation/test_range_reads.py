@@ -62,18 +62,6 @@ def test_transactions_of_different_customers_do_not_conflict(runs):
     directed(1, script)
 
 
-def test_mixed_version_clusters_validate_whole_tables(runs):
-    async def script(stage):
-        for machine in stage.machines:
-            service = stage.member(machine).engine.log.service
-            service.range_read_members.pop(
-                next(name for name in service.range_read_members if name != service.node)
-            )
-        assert await of_twelve_customers(stage, runs) > 12
-
-    directed(1, script)
-
-
 async def crowd(stage):
     """Few customers book, cancel and claim on all nodes, which crash now and then."""
     rng, claimed = Random(stage.settings.seed), Counter()

@@ -14,7 +14,6 @@ from ...base.text_decoding import TextDecodingError, codec_name
 from ...errors import invalid_value, type_error
 from ...txn.slots.file_store import loaded
 from ...validation.codecs import current_codecs
-from ...validation.declared_types import RecordType
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .csv_records import SEPARATORS, CSVError
@@ -94,15 +93,12 @@ def _content(source: Value, encoding: str | None) -> str:
     return source
 
 
-def typed_from_csv(source: Value, row: str | dict[str, str], *rest: Value) -> list[Value]:
+def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
     """Evaluate `from_csv(source, Row, options)`."""
     from .csv_typed_rows import read_typed_rows
 
     options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
-    if isinstance(row, dict):  # the generated code of Soma 0.2 passes the types of the fields
-        record = RecordType("Row", strict=False)
-        record.fields = {name: codecs.of(declared) for name, declared in row.items()}
-    row_type = codecs.of(row) if isinstance(row, str) else record
+    row_type = codecs.of(row)
     try:
         return read_typed_rows(_content(source, options.encoding), options, row_type)
     except (CSVError, TextDecodingError) as error:

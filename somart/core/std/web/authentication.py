@@ -18,7 +18,7 @@ from ...errors import SomaError, type_error
 from ...executor.app import current_app
 from ...http.auth import passwords
 from ...model.user_prefixes import reserved_prefixes
-from ...ops import refused
+from ...ops import rejected
 from ...policies.rights import notes_of
 from ...storage.rows import TableEntry
 from ...txn.sessions import CURRENT_SESSIONS
@@ -77,7 +77,7 @@ def _note(use: str) -> None:
     uses = notes_of(transaction, _note)
     uses[use] = True
     if len(uses) > 1:
-        raise refused(403, "this name is reserved for a user of an identity provider")
+        raise rejected(403, "this name is reserved for a user of an identity provider")
 
 
 def sign_out(*args: Value) -> None:

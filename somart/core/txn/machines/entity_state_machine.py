@@ -12,7 +12,7 @@ from ...model.program_spec import Prop, TimerInfo, TransitionSpec
 from ...model.slot_properties import SlotRules
 from ...model.timeout_identity import keyed_timeouts
 from ...model.workflow_spec import is_generated
-from ...ops import refused
+from ...ops import rejected
 from ...storage.entities import Entities, MachineLayout
 from ...storage.indexes import index_of
 from ...storage.interface import Reader, TableHandle
@@ -118,7 +118,7 @@ class Machine:
         if self.policy is not None and not self.policy.may_forget(name):
             return False
         if is_running:
-            raise refused(409, f"the run of '{self.decl.name}' has not ended")
+            raise rejected(409, f"the run of '{self.decl.name}' has not ended")
         self.discard(name)
         return True
 

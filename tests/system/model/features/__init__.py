@@ -34,7 +34,7 @@ FEATURES = (
 )
 
 TYPED_FEATURES = (Amounts, Seats, Members)
-"""The features that need edition 2028."""
+"""The features of declared types."""
 
 CONSTANT_FEATURES = (Defaults,)
-"""The features of constants. They also need edition 2028."""
+"""The features of constants."""

@@ -1,4 +1,4 @@
-"""Declared types in edition 2028: Decimals, tuple and Int keys, `unique`, enums and dates."""
+"""Declared types: Decimals, tuple and Int keys, `unique`, enums and dates."""
 
 from datetime import date, timedelta
 from decimal import Decimal

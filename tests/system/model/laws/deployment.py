@@ -27,7 +27,7 @@ from tests.system.model.laws.nodes import PACKAGE, TIMEOUT_SECONDS, PackageNode,
 from tests.system.model.laws.service_program import USERS, Call
 
 _API_KEYS = {user: new_key(user, ()) for user in USERS}
-_MANIFEST = '[package]\nname = "generated"\nedition = "2028"\n[auth]\nkeys = "file:{keys}"\n'
+_MANIFEST = '[package]\nname = "generated"\n[auth]\nkeys = "file:{keys}"\n'
 _POLL_SECONDS = 0.01
 
 

@@ -106,7 +106,7 @@ class EntryPointTrial:
     def effects(self):
         """Return what each entry point has stored."""
         with TemporaryDirectory() as folder:
-            Path(folder, "soma.toml").write_text('[package]\nname = "law"\nedition = "2028"\n')
+            Path(folder, "soma.toml").write_text('[package]\nname = "law"\n')
             Path(folder, "app.cell").write_text(self.source(), "utf-8")
             with redirect_stdout(StringIO()) as output, redirect_stderr(output):
                 run_command(["test", str(Path(folder, "app.cell"))])

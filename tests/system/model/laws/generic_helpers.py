@@ -170,7 +170,7 @@ class GenericTrial:
         with TemporaryDirectory() as folder:
             main = Path(folder, "app.cell")
             main.write_text(self._source(numbers, form), "utf-8")
-            main.with_name("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+            main.with_name("soma.toml").write_text('[package]\nname = "app"\n')
             assert run_command(["fix", str(main)]) == 0
             program, reported = _checked(main.read_text("utf-8"))
         assert reported <= set(numbers)
@@ -192,7 +192,7 @@ class GenericTrial:
 
 def _checked(source):
     """Return a program, and the zero-based lines of its diagnostics."""
-    program = load_text(source, edition="2028").program
+    program = load_text(source).program
     # A509 concerns keys such as "values", which the accumulator never has, so it excuses nothing.
     diagnostics = [item for item in check(program, Manifest()) if item.code != "A509"]
     return program, {diagnostic.span.line - 1 for diagnostic in diagnostics}

@@ -1,4 +1,4 @@
-"""A generated HTTP service in edition 2028, whose constructs meet in the slot `items`."""
+"""A generated HTTP service, whose constructs meet in the slot `items`."""
 
 from __future__ import annotations
 
