@@ -66,7 +66,7 @@ def test_the_names_that_generated_code_of_0_5_uses_keep_their_meaning():
 
         @somart.handler("open")
         def open(self):
-            raise somart.ops.rejected(404, "no door")
+            raise somart.ops.refused(404, "no door")
 
         @somart.after(5, state="open", digest="d", moves=True)
         def _after_1(self, _id):
@@ -75,6 +75,6 @@ def test_the_names_that_generated_code_of_0_5_uses_keep_their_meaning():
     assert somart.api.Arrow is somart.TransitionSpec
     assert Door.soma_handlers["open"].responses == ("404",)
     assert [timer.moves for timer in Door.soma_timers] == [True]
-    assert somart.ops.rejected(404, "no door").status == 404
+    assert somart.ops.refused(404, "no door").status == 404
     assert BaseClient._ask is BaseClient._request
     assert BaseAsyncClient._ask_async is BaseAsyncClient._request_async

@@ -265,7 +265,7 @@ def grow(nodes: list[MeasuredNode], folder: Path, clients: list[Client]) -> None
 def times(name: str, clients: list[Client]) -> str:
     found = [second * 1_000 for client in clients for second in client.times]
     cuts = statistics.quantiles(found, n=1_000)
-    rejected, wrong = (sum(c.refused for c in clients), sum(len(c.wrong) for c in clients))
+    refused, wrong = (sum(c.refused for c in clients), sum(len(c.wrong) for c in clients))
     return (
         f"{len(found):,} {name}: {wrong} wrong, {refused} to be sent again;"
         f" p50 {cuts[499]:.1f} ms, p99 {cuts[989]:.1f} ms, slowest {max(found):,.0f} ms"

@@ -11,7 +11,6 @@ import trio
 
 from somart import (
     App,
-    Arrow,
     Cell,
     MachineDecl,
     ProgramSpec,
@@ -19,6 +18,7 @@ from somart import (
     SlotDecl,
     SomaError,
     StandaloneEngine,
+    TransitionSpec,
     handler,
 )
 from somart.core.values import Value
@@ -30,7 +30,9 @@ class Book(Cell):
 
     soma_name = "Book"
     kept = SlotDecl("kept", "Map<String, Int>", (Prop("persistent"),))
-    loan = MachineDecl("loan", "here", (Arrow("here", "lent"), Arrow("lent", "here")))
+    loan = MachineDecl(
+        "loan", "here", (TransitionSpec("here", "lent"), TransitionSpec("lent", "here"))
+    )
 
     @handler("move", "k", "to")
     def move(self, k: Value, to: Value) -> Value:
