@@ -24,14 +24,13 @@ EXCEPTIONS = {
     "the runtime cannot import the table, and `test_builtin_rows.py` compares the two": """
         std/__init__._IN_INDEXES""",
     "released programs, runs or reports depend on exactly these names": """
-        contracts/allocation_bounds._FIXED effects/determinism._REJECTED_NAMES
-        legacy/changes.silent_changes legacy/external_calls._BODIES legacy/external_calls._RESPONSES
+        effects/determinism._REJECTED_NAMES
         declarations/tenant_roles._BOOL_FUNCTIONS workflows/stored_variables._KEEP_ITEM_TYPE""",
     "the words name something else: members, aggregates, operators or algorithms": """
-        autofix/edition_upgrade._SIZES model/query.ALL_PREFIXES queries/aggregates._FUNCTIONS
+        model/query.ALL_PREFIXES queries/aggregates._FUNCTIONS
         rules/members._FIELDS texts/digests._ALGORITHMS""",
     "the prover or the explorer has a model of each": """
-        access/scans.PICKS access/scans.TESTS access/scans._STAGES invariants/row_facts._MAKES_TIME
+        invariants/row_facts._MAKES_TIME
         machines/trace_arguments._THROUGH model/input_values._LISTS symbolic/list_queries.QUERIES
         symbolic/builtin_calls._COUNTED symbolic/builtin_calls._STORING""",
     "each has its own rule for types": """

@@ -25,7 +25,7 @@ def test_only_root_under_ci_must_not_skip(ci, user, expected):
 def test_skipping_a_required_test_fails(tmp_path: Path, ci: str) -> None:
     (tmp_path / "test_it.py").write_text(
         "import pytest\n"
-        "@pytest.fixture\ndef member(): pytest.skip('no `etcd` here')\n"
+        "@pytest.fixture\ndef member(): pytest.skip('no `nginx` here')\n"
         "def test_a(member): pass\n"
         "@pytest.mark.skipif(True, reason='any words')\ndef test_b(): pass\n"
         "@pytest.mark.may_skip\ndef test_c(): pytest.skip('no IPv6')\n"
@@ -45,6 +45,6 @@ def test_skipping_a_required_test_fails(tmp_path: Path, ci: str) -> None:
         assert "root under CI has to run this test" in done.stdout
         assert "1 skipped, 1 xfailed, 3 errors" in done.stdout
     else:
-        assert "skipped 1: no `etcd` here" in done.stdout
+        assert "skipped 1: no `nginx` here" in done.stdout
         assert "skipped 1: any words\n  test_it.py::test_b\n" in done.stdout
         assert "'absent'\n  test_module.py\n" in done.stdout

@@ -30,7 +30,7 @@ KEYWORDS = {
 }
 TOPICS = {"catch", "comments", "debug", "debugger", "regex", "transaction"}
 """The words of keywords.toml that are not code."""
-NOT_KEYS = {"declared", "etcd", "intervals", "proxies"}
+NOT_KEYS = {"declared", "intervals", "proxies"}
 """The fields of the manifest whose keys have other names."""
 SETTINGS = {
     "serve": manifest.ServeSection,

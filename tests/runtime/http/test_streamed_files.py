@@ -124,7 +124,7 @@ def test_a_body_is_not_read_before_its_caller_and_size_are_accepted(start):
 def test_raft_rejects_a_file_beyond_its_limit(start):
     with start() as node:
         status, body, _ = node.send("PUT", "/docs/a", bytes(64 * MIB + 1))
-        assert (status, b"under Raft or etcd, a file can have 67108864" in body) == (413, True)
+        assert (status, b"under Raft, a file can have 67108864" in body) == (413, True)
 
 
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
