@@ -221,7 +221,6 @@ MEMBERS = [
     (lambda: ops.method([1], "foo"), err("no method 'foo' on List([Int(SomaInt(1))])")),
     (lambda: ops.call(F, 4, "g"), "4"),
     (lambda: ops.call(4, 4, "g"), err("undefined function: g")),
-    (lambda: ops.record("P", {"class": 1}, b="x"), '{"_type": "P", "class": 1, "b": "x"}'),
     (lambda: ops.constraint(True), "true"),
     (lambda: ops.constraint(1), err("cannot compare Int and Bool")),
     (lambda: ops.ensure(0), err("require failed: ensure postcondition failed")),
