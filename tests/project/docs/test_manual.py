@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from somac.check.passes import check
-from somac.check.traps.synonyms import DEPRECATED
+from somac.check.traps.deprecations import DEPRECATED
 from somac.frontend.base import limits as compiler
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text

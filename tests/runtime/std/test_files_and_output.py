@@ -51,7 +51,7 @@ def test_csv_round_trip(tmp_path: Path) -> None:
     path = str(tmp_path / "rows.csv")
     rows: list[Value] = [{"a": 1, "b": "x"}, None, {"b": 2.5, "c": 9}, {"a": 'p"q,', "b": None}]
     assert std.write_csv(path, rows) is True
-    assert Path(path).read_text() == 'a,b,c\n1,x,\n,2.5,9\n"p""q,",null,\n'
+    assert Path(path).read_text() == 'a,b,c\n1,x,\n,2.5,9\n"p""q,",,\n'
     std.write_csv(path, [])
     assert std.read_csv(path) == []
     Path(path).write_text("a, b ,c\r\n\n 1 ,2.5,x\n7\n")

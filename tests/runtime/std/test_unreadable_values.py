@@ -53,7 +53,7 @@ BLANKS = [*column(5, "", 70, None), {"g": "x"}]
         ("min", ("a", 1), 'min: "a" is not a number'),
         ("clamp", ("x", 1, 5), 'clamp: "x" is not a number'),
         ("idiv", ("x", 2), 'idiv: "x" is not a number'),
-        ("top", ([1], "many"), 'top: "many" is not a number'),
+        ("take", ([1], "many"), 'take: "many" is not a number'),
         ("random", ("x",), 'random: "x" is not a number'),
         ("format_date", ("2030-05-01",), "is not a number"),
         ("shl", (2**70, 1), "does not fit in 64 bits"),

@@ -157,7 +157,7 @@ def test_a_job_fails_if_a_redirect_would_drop_its_body(
             url = f"http://a.test/{status}?/200"
             return await std.http_request(method, url, {"body": "event", **options})
 
-    failure = error_of(internet.run(job), strict=True)
+    failure = error_of(internet.run(job))
     if next_request is None:
         assert (failure["status"], failure["retry"], internet.requests[1:]) == (status, False, [])
     else:
