@@ -121,7 +121,6 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.base",
         "somart.core.base.byte_sizes",
         "somart.core.base.debugging",
-        "somart.core.base.editions",
         "somart.core.base.generated_modules",  # the constructors of syntax nodes
         "somart.core.base.graphs",
         "somart.core.base.lazy_dataclass",
@@ -136,7 +135,6 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.base.thread_stacks",
         "somart.core.base.units",
         "somart.core.base.version",
-        "somart.compat",
         "somart.core.errors",
         "somart.core.model",
         "somart.core.model.index_spec",

@@ -152,5 +152,4 @@ def test_the_committed_durations_give_the_main_part_every_subject_within_its_bud
     assert {
         ("tests/system/model", "postgres"),
         ("tests/system/model", "raft"),
-        ("tests/backends/etcd", ""),
     } <= subjects

@@ -17,7 +17,6 @@ CLOCK = re.compile(
     r"|\btrio\.current_time\(|\bos\.times\(|\btimeit\b|\.ru_[us]time\b|\.elapsed\b"
 )
 IN_VIRTUAL_TIME = {
-    "backends/etcd/test_etcd_engine.py",
     "backends/stores/test_remote_store.py",
     "runtime/auth/test_download_access.py",
     "runtime/http/test_http_driver.py",

@@ -66,6 +66,7 @@ from .file_transfer import FileScope
 from .imported_ids import reserve_keys
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
+from .old_data import check_store
 from .operator_actions import OperatorActions
 from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
@@ -220,11 +221,6 @@ class App:
 
         return Settings(configured(self.spec))
 
-    @property
-    def slot_types(self) -> Codecs:
-        """The name of `codecs` in the generated code of Soma 0.2."""
-        return self.codecs
-
     @cached_property
     def job_arguments(self) -> JobArguments:
         """The conversion of the arguments of jobs."""
@@ -289,6 +285,8 @@ class App:
             self.loop.attach(FileLayout(self, self.files, tables))
         self.edit_log = EditLog(self, self.cells)
         self._bind_key_methods()
+        self.unchecked_tables = check_store(self.spec, self.engine)
+        """The tables of the data directory whose rows were stored without a schema."""
         self.engine.open()
         if self.migrations is not None:
             try:
@@ -382,10 +380,6 @@ class App:
                     if found is not None:
                         return found
         raise no_handler(handler, cell)
-
-    def has_other_versions(self) -> bool:
-        """Return whether nodes of another version are running."""
-        return len(self.deploy.running_versions) > 1
 
     def own_queue(self, queue: str) -> str:
         """Return the `Cell.handler` under which this version would have stored a job."""

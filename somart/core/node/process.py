@@ -24,6 +24,7 @@ from ..base.thread_stacks import recursion_limit
 from ..base.worker_threads import Work, in_thread
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
+from ..executor.old_data import check_directory
 from ..http.auth.secrets import MissingSecret
 from ..http.messages.limits import DEFAULT_LIMITS
 from ..http.servers.application import STARTING, SiteOptions, served_cell
@@ -280,6 +281,8 @@ class ServerNode:
             if options.cluster.join:
                 require_scale(spec)
             part = "cluster" if in_cluster(spec, options) else "standalone"
+        if part == "cluster":  # a member changes its directory before it creates the app
+            check_directory(spec, options.data)
         context = NodeContext(spec, options, log, stopper, self.http_port, self._listen)
         backend: NodeBackend = parts.load(part).open_backend(context)
         return backend

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from ..base import limits
 from ..errors import SomaError
 from ..executor.imported_ids import apply_reserved_ids
+from ..executor.old_data import UnconfirmedData
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
 from ..model.workflow_spec import queue_at
@@ -61,10 +62,10 @@ class _Stored(NamedTuple):
 class SchemaMismatch(SomaError):
     """The program would lose or misread stored data, and must not start."""
 
-    def __init__(self, findings: list[Finding]) -> None:
+    def __init__(self, findings: list[Finding], has_schema: bool = True) -> None:
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh archives the stored data"
-        if any(finding.difference.has_generated_migration for finding in findings):
+        if has_schema and any(finding.difference.has_generated_migration for finding in findings):
             lines += (
                 "\n`soma migrate --write` writes the missing migrations; if it finds none, as after"
                 " `git revert`, pass it the data directory or the database's URL, as in"
@@ -123,8 +124,8 @@ class SchemaCheck:
         self.deploys = DeployTable(app.schema_tables[0])
 
     @cached_property
-    def versions(self) -> OtherVersions | None:
-        """The part of a program with an edition that deals with its other versions."""
+    def versions(self) -> OtherVersions:
+        """The part of the app that deals with the program's other versions."""
         from .other_versions import OtherVersions
 
         return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self.schema)
@@ -132,7 +133,7 @@ class SchemaCheck:
     def watch_other_versions(self) -> None:
         """Make transactions respect the other versions, if any has written or may write."""
         app, versions = self._app, self.versions
-        if versions is not None and self._tables and not app.loop.attached(type(versions)):
+        if self._tables and not app.loop.attached(type(versions)):
             is_replicated = app.engine.has_remote_tables or self.schema.scales
             if is_replicated or versions.fields.may_exist(app.engine.hints()):
                 app.loop.attach(versions)
@@ -233,7 +234,7 @@ class SchemaCheck:
 
     def adopt(self) -> bool:
         """Record the schema without an event loop if there is none yet, and return whether so."""
-        if any(self._hinted(KEY)) or self.must_migrate:
+        if any(self._hinted(KEY)) or self.must_migrate or self._app.unchecked_tables:
             return False
         record = SchemaRecord().followed_by(self.schema, self._digest, [], [])
         with self._app.transaction():
@@ -255,10 +256,8 @@ class SchemaCheck:
             return
         from .survey import abandoned_rows
 
-        found = abandoned_rows(folder, self.schema)
-        if found:
-            raise SchemaMismatch(found)
-        self._warn(list(map(str, found)))
+        if findings := abandoned_rows(folder, self.schema):
+            raise SchemaMismatch(findings)
 
     def repeat_warnings(self) -> None:
         """Log the warnings of the last start, for a caller that does not wait for `run`."""
@@ -289,8 +288,8 @@ class SchemaCheck:
                 await run_offline(app, self._log, gate=hook.before_migration if hook else None)
         for lifetimes in (Lifetimes(app, table) for table in self._tables):
             has_work = partial(self.transact, partial(lifetimes.next_table, self.schema))
-            if hook and hook.is_awaited and await has_work() and not await hook.settle():
-                return
+            if hook and hook.is_awaited and await has_work():
+                await hook.settle()
             while await self.transact(partial(lifetimes.step, self.schema)):
                 await checkpoint()
 
@@ -319,18 +318,23 @@ class SchemaCheck:
         stored = await self.transact(self._stored)
         self._admit_runs(stored.records, stored.schemas.values())
         deploy = stored.deploy.joined_by(self.version)
-        verdicts = await self._accepted(stored, has_other_writers=deploy.is_open)
+        try:
+            verdicts = await self._accepted(stored, has_other_writers=deploy.is_open)
+        except UnconfirmedData:
+            if await self.transact(self._stored) == stored:
+                raise
+            return False  # the rows may be those of a node that has started meanwhile
         before = verdicts[0][0]
         if not stored.deploy.is_open:
             deploy = deploy._replace(accepted=before.accepted)
 
         def store() -> None:
-            if self.versions is not None and before.accepted:
+            if before.accepted:
                 has_run, completed = self._digest in before.accepted, stored.completed
                 self.versions.fields.record(
                     CURRENT.get(), before, has_run, completed or before.schemas[0]
                 )
-            if self.versions is not None and deploy.is_open:
+            if deploy.is_open:
                 self.versions.repeat_announcement(stored.schemas[deploy.versions[0]])
             self._store(stored, verdicts)
             if self.is_shared:
@@ -402,9 +406,8 @@ class SchemaCheck:
     def _fence(self, stored: _Stored, completing: str) -> None:
         """Hold all nodes to the schema of the `completing` version, or else of the first."""
         deploy = stored.deploy
-        if self.versions is not None:
-            is_rollback = not completing or self._digest in deploy.accepted
-            self.versions.announce(stored.schemas[completing or deploy.versions[0]], is_rollback)
+        is_rollback = not completing or self._digest in deploy.accepted
+        self.versions.announce(stored.schemas[completing or deploy.versions[0]], is_rollback)
         mark = (stored.digests[0] or "").removesuffix(_UNSETTLED)
         self.deploys.store(CURRENT.get(), deploy._replace(completing=completing, mark=mark))
 
@@ -460,14 +463,14 @@ class SchemaCheck:
     ) -> Verdicts:
         """Judge each record, the shared one as if only the `accepted` programs had started."""
         from .judge import Judge
+        from .unchecked_data import UncheckedData
 
+        data = UncheckedData(self._app, self.schema)
         judge = Judge(self._app, self.schema, await self.pending(), has_other_writers)
         verdicts = []
         for table, text in zip(self._tables, stored.records, strict=True):
-            text = text or stored.records[0]  # without one of its own, its data is new or restored
-            record = (
-                SchemaRecord() if text is None else decode_record(text).recognizing(self.schema)
-            )
+            # Without a record of its own, a node's data is new or restored.
+            record = await data.record(table, text, fallback=stored.records[0])
             scope = is_shared(table) if self._tables[1:] else None
             judged = (
                 replace(record, accepted=(*accepted,)) if accepted and is_shared(table) else record
@@ -475,5 +478,5 @@ class SchemaCheck:
             completed = stored.completed if is_shared(table) else None
             verdicts.append((record, await judge.verdict(judged, self._digest, scope, completed)))
         if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
-            raise SchemaMismatch(fatal)
+            raise SchemaMismatch(fatal, has_schema=any(stored.records))
         return verdicts

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import SomaError
+from ..executor.old_data import UnconfirmedData
 from ..model.migration_spec import StartHookFailed, WrongVersion
 from .check import Log, SchemaMismatch
 from .deploy import Deploy
@@ -36,8 +37,8 @@ async def check_schema(
 ) -> Deploy:
     """Start the check in `nursery`, and return when the program may serve.
 
-    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program with an
-    edition waits for that. A mismatch is raised as SchemaMismatch in the nursery.
+    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program waits
+    for that. SchemaMismatch and UnconfirmedData are raised in the nursery.
     """
     import trio
 
@@ -52,7 +53,7 @@ async def check_schema(
             try:
                 await deploy.prepare(hook)
                 done.set()
-            except (SchemaMismatch, WrongVersion, StartHookFailed):
+            except (SchemaMismatch, UnconfirmedData, WrongVersion, StartHookFailed):
                 raise
             except SomaError as error:
                 if not (tried.is_set() or is_known):

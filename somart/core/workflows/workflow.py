@@ -14,7 +14,7 @@ from ..model import workflow_spec as w
 from ..model.error_location import trace_lines
 from ..model.policy_spec import IDENTITY
 from ..model.slot_properties import SlotRules
-from ..ops import refused
+from ..ops import rejected
 from ..policies.rights import call_as, current_caller, is_restricted, notes_of
 from ..policies.row_lifetime import is_written
 from ..policies.run_owners import RunOwner, RunOwners
@@ -50,8 +50,6 @@ class WorkflowHost(Host, Protocol):
 
     policies: Policies | None
     rules: Rules | None
-
-    def has_other_versions(self) -> bool: ...
 
 
 class Registry(Protocol):
@@ -225,14 +223,14 @@ class Workflow:
         if self._owners is None or self.spec.bypasses:
             return False
         if is_restricted(current_caller()):  # or a user could lend a run the rights of any other
-            raise refused(403, "forbidden: `hand_over` needs a handler with [bypass_policies]")
+            raise rejected(403, "forbidden: `hand_over` needs a handler with [bypass_policies]")
         self._prefetch(run)
         record, step = self.table.record(run), self.step_of(run)
         if record is None or record.caller is None or step is None:
             return False
         owners, owner = self._owners, self._owner(run, record)
         if owners.has_lost_row(owner) and not owners.has_lost_access(run, record.identity, owner):
-            raise refused(403, "forbidden: the run's row was deleted, so the run keeps its user")
+            raise rejected(403, "forbidden: the run's row was deleted, so the run keeps its user")
         # After this write, policies no longer reuse their verdicts on the transaction's own caller.
         self.table.save(run, record := record._replace(caller=fields_of(user)))
         cause = CURRENT.get().cause
@@ -241,7 +239,7 @@ class Workflow:
             audience = call_as(user, cause, owners.admit_heir, run, owner)
         except Forbidden:
             problem = "with these roles and claims, the new user may not update the run's row"
-            raise refused(403, f"forbidden: {problem}") from None
+            raise rejected(403, f"forbidden: {problem}") from None
         self.table.save(run, record._replace(audience=[*audience]))
         by = cause.by if cause.handler == BY_HAND else cause.handler
         self._note_failure(run, f"handed over to {user.user} by {by}")
@@ -309,9 +307,6 @@ class Workflow:
         """Stop the attempts of a run's step. Return the number of parts that will never report."""
         step, cause = self.step_of(run), CURRENT.get().cause
         assert step is not None
-        if not self._record(run).step and self._app.has_other_versions():
-            # Its old node would ignore the mark, or delete the withdrawn job.
-            raise refused(503, "an old node may continue this run: retry once they have stopped")
         if cause is not None and cause.handler == BY_HAND:
             self._note_failure(run, f"aborted by {cause.by}")
         else:
@@ -456,7 +451,7 @@ class Workflow:
         self._prefetch(run)
         if self._record(run).has_parts and (step := self.step_of(run)):
             self._fan_out(run).report(index, [result, error], pending, self._stored_call(step))
-        elif result is not None:  # where a node of version 0.4 looks for it
+        elif result is not None:  # a step that version 0.4 has entered
             self._slot("parts").set([run, index], result)
 
     def results(self, run: Value, count: int) -> list[Value]:

@@ -22,7 +22,7 @@ from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served
 
 SECRET = "s" * 32
-TOML = '[package]\nname = "app"\nedition = "2028"\n[auth.jwt]\nsecret = "env:SECRET"\n'
+TOML = '[package]\nname = "app"\n[auth.jwt]\nsecret = "env:SECRET"\n'
 PROGRAM = """
 cell type Claims { tenant: String, level: Int = 1 }
 cell A {
@@ -60,7 +60,7 @@ cell A {
 @pytest.fixture
 def served():
     manifest, _ = parse_manifest(TOML, Path("soma.toml"), "app")
-    return Served(PROGRAM, manifest, {"SECRET": SECRET}, edition="2028")
+    return Served(PROGRAM, manifest, {"SECRET": SECRET})
 
 
 def login(served, name="ann"):
@@ -81,10 +81,10 @@ def test_tokens_and_sessions_carry_typed_claims(served, capsys):
         assert "tenant: expected String" in capsys.readouterr().err
 
 
-def test_an_older_programs_own_claims_record_is_not_enforced():
+def test_a_claims_record_is_enforced_even_if_no_handler_reads_it():
     text = "cell type Claims { n: Int } cell A { on f(req: Request) [user] { req.%s } }"
-    found = [Served(text % one, edition="2027").spec.exposure.claims for one in ("user", "claims")]
-    assert found == ["", "Claims"]
+    found = [Served(text % one).spec.exposure.claims for one in ("user", "claims")]
+    assert found == ["Claims", "Claims"]
 
 
 def test_a_claim_with_a_wire_name_has_only_that_name_in_tokens():

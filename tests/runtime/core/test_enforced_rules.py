@@ -8,10 +8,9 @@ from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
-from somac.reports.describe import describe
 from somart import App, SomaError
-from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import manual_transition
+from somart.core.txn.transaction import drive
 from tests.support.programs import compile_program
 
 SHOP = """cell Shop {
@@ -39,7 +38,7 @@ def shop(condition):
 
 
 def app_of(source, **options):
-    program = load_text(source, edition=None).program
+    program = load_text(source).program
     assert not list(enforcement_errors(program))
     return App(compile_program(program, **options))
 
@@ -94,9 +93,7 @@ def test_a_violating_call_is_rolled_back(condition, accepted, rejected):
 def test_an_entity_cannot_hide_from_a_rule_that_lists_ids():
     app = app_of(shop('get_status(_id) == "new" || debit.has("a")'))
     app.call("Shop", "book", ["a", 1, 1])
-    with pytest.raises(SomaError, match='rule "r" allows no id that begins with __'):
-        app.call("Shop", "pay", ["__a"])
-    app.call("Shop", "pay", ["_a"])
+    app.call("Shop", "pay", ["__a"])
     assert_rejected(app.call, "Shop", "drop", ["a"])
 
 
@@ -115,7 +112,7 @@ def test_clients_operators_and_python_callers_are_all_checked():
 
     def from_python():
         with app.transaction():
-            app.Shop.pay("b")
+            drive(app.Shop.pay("b"))
 
     assert_rejected(from_python)
 
@@ -160,9 +157,7 @@ def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma_on)
 )
 def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     source = shop(BALANCED).replace(old, new, 1)
-    assert [
-        found.code for found in enforcement_errors(load_text(source, edition=LATEST).program)
-    ] == [code]
+    assert [found.code for found in enforcement_errors(load_text(source).program)] == [code]
     done = soma_on(source, "run", "booked")
     assert done.code == 1
     assert 'rule "r" cannot be enforced' in done.output
@@ -182,10 +177,9 @@ def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     ],
 )
 def test_a_list_literal_stays_an_expression(written, annotations):
-    program = load_text(f'cell A {{ rule "r" {written} }}', edition=LATEST).program
+    program = load_text(f'cell A {{ rule "r" {written} }}').program
     [rule] = sections(program.cells[0], n.DataRule)
     assert rule.annotations == annotations
-    assert describe(program)["cells"][0]["rules"][0]["properties"] == list(annotations)
 
 
 def test_a_long_rule_is_formatted_below_its_name():

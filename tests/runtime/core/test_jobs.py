@@ -8,14 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import somart.std
 import trio
 import trio.testing
 
 from somac.load import load_text
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from somart.core import std
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import QUEUE
 from somart.core.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.core.jobs.job_admin import list_jobs, retry_jobs
@@ -120,14 +119,14 @@ class Provider:
 
 
 @cache
-def program(edition: str | None = LATEST) -> ProgramSpec:
-    return compile_text(SHOP, path="shop.cell", edition=edition)
+def program() -> ProgramSpec:
+    return compile_text(SHOP, path="shop.cell")
 
 
 @pytest.fixture
 def provider(monkeypatch: pytest.MonkeyPatch) -> Provider:
     found = Provider()
-    monkeypatch.setattr(somart.std, "http_post", found)
+    monkeypatch.setattr(std, "http_post", found)
     return found
 
 
@@ -182,14 +181,11 @@ def run(
     body: Callable[[Shop], Awaitable[None]],
     app: App | None = None,
     job_owner: JobOwnership | None = None,
-    edition: str | None = LATEST,
 ) -> Shop:
     """Runs the body beside the dispatcher."""
 
     async def main() -> Shop:
-        with app or App(
-            program(edition=edition), StandaloneEngine(None, clock=WallClock())
-        ) as opened:
+        with app or App(program(), StandaloneEngine(None, clock=WallClock())) as opened:
             shop = Shop(opened, job_owner)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(shop.carry_out)
@@ -242,7 +238,7 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
     provider.answers = [
         {"status": 503, **answer},
         {"status": 429, **answer},
-        {"status": 404, **answer},
+        {"status": 200, **answer},
     ]
 
     async def body(shop: Shop) -> None:
@@ -250,9 +246,9 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
         await shop.until(1.5)
         assert shop.waiting()[0]["error"] == "http://pay.example/: status code 503"
         await shop.until(20)
-        assert await shop.call("state_of", "a") == "paid"  # by this program, which looks no further
+        assert await shop.call("state_of", "a") == "paid"
 
-    run(body, edition=None)
+    run(body)
     assert len(provider.asked) == 3
 
 
@@ -560,7 +556,7 @@ def test_job_arguments_are_encrypted_if_a_slot_is(tmp_path: Path) -> None:
     }
     """
     for number, secret in enumerate((", encrypted", "")):
-        loaded = load_text(source.replace(" SECRET", secret), "cards.cell", edition=LATEST)
+        loaded = load_text(source.replace(" SECRET", secret), "cards.cell")
         assert loaded.program is not None
         spec = compile_program(loaded.program)
         with App(spec, StandaloneEngine(tmp_path / str(number))) as app:

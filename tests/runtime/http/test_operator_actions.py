@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from somart.core.base.dashboard_token import dashboard_token
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.servers.application import SiteOptions
@@ -40,7 +41,7 @@ class Desk:
         self.keys = keys
 
     async def state(self) -> Any:
-        return await self.client.json("GET", "/__soma/state")
+        return await self.client.json("GET", f"/__soma/state?token={dashboard_token()}")
 
     async def until(self, holds: Callable[[Any], bool]) -> Any:
         """Poll until the state satisfies `holds`, and return it. `run` sets the timeout."""
@@ -61,7 +62,7 @@ class Desk:
 @pytest.fixture
 def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
     """Return a function that runs a test against a server that dispatches jobs."""
-    spec = compile_text(SOURCE, path="till.cell", edition=None)
+    spec = compile_text(SOURCE, path="till.cell")
     made = {"ann": new_key("ann", ("operator",)), "bob": new_key("bob", ("clerk",))}
     (tmp_path / "keys").write_text("".join(f"{key.line()}\n" for _, key in made.values()))
     auth = {"keys": f"file:{tmp_path / 'keys'}"}

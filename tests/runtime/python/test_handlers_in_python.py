@@ -15,7 +15,6 @@ import trio
 
 from somac.resolve.code.python_modules import find_module
 from somart.core.errors import SomaError
-from somart.core.txn.replay_recording import Recording
 from tests.runtime.python.python_programs import Open
 from tests.support.programs import build_package
 from tests.support.waiting import WAIT_SECONDS, until
@@ -53,7 +52,6 @@ def test_function_arguments_and_results_are_copied(open_program: Open) -> None:
     ("declared", "returns", "given", "found"),
     [
         ("Int", "Float", 3, 3.0),
-        ("Int", "String", 3, "3"),
         ("List<Int>", "List<Int>", [1, 2.0], [1, 2]),
         ("Int?", "Int?", None, None),
         ("Map", "", {}, {"seen": True}),
@@ -77,6 +75,7 @@ def test_lossless_conversions_are_applied(
             [{"a": "b"}],
             "MODULE:echo has yielded \"b\" at [0]['a'], and f() declares Int",
         ),
+        ("Int", "String", 3, "MODULE:echo has yielded 3, and f() declares String"),
         ("Int?", "Int", None, "MODULE:echo has yielded null, and f() declares Int"),
     ],
 )
@@ -204,20 +203,6 @@ def test_other_handlers_run_during_a_python_call(
 
 
 # --- reporting ------------------------------------------------------------------------------------
-
-
-def test_a_recorded_call_is_replayed_without_the_function(open_program: Open) -> None:
-    text = 'cell A { on f() -> Int [python("MODULE:f")] }'
-    python = "times = []\ndef f():\n    times.append(1)\n    return len(times)\n"
-    app = open_program(text, python)
-    tape = Recording()
-    with tape.running():
-        assert app.call("A", "f") == 1
-    again = Recording(tape.taken)
-    with again.running():
-        assert app.call("A", "f") == 1
-    assert (again.missed, again.left) == ([], [])
-    assert app.call("A", "f") == 2
 
 
 def test_a_python_function_is_outside_the_transaction(open_program: Open) -> None:

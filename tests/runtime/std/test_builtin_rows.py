@@ -115,14 +115,13 @@ ARGUMENTS = {
     }.items()
     for name in names.split()
 }
-SUPPORTED = [name for name, builtin in BUILTINS.items() if builtin.supported]
 CALLS = [(name, args) for name, calls in ARGUMENTS.items() for args in calls]
 
 
 @cache
 def program_and_app():
     handlers = (f"on call{at}() {{ {name}({args}) }}" for at, (name, args) in enumerate(CALLS))
-    program = load_text("cell A {\n" + "\n".join(handlers) + "\n}", edition="2028").program
+    program = load_text("cell A {\n" + "\n".join(handlers) + "\n}").program
     return program, App(compile_program(program))
 
 
@@ -141,7 +140,7 @@ def observed(items, result):
     return Items.EACH if type(result) in (list, dict) and len(result) <= len(items) else Items.NONE
 
 
-@pytest.mark.parametrize("name", SUPPORTED)
+@pytest.mark.parametrize("name", BUILTINS)
 def test_each_row_is_checked_or_claims_nothing(name):
     builtin = BUILTINS[name]
     if builtin.effects:
@@ -177,8 +176,7 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(edition):
+def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler():
     pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
     constants = [call for call in pure if "=>" not in call]
     source = "\n".join(
@@ -192,7 +190,7 @@ def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(ed
         }}"""
         for at, call in enumerate(constants)
     )
-    app = App(compile_text(source, edition=edition))
+    app = App(compile_text(source))
     for at, call in enumerate(constants):
         *defaults, constant = map(repr, app.call(f"A{at}", "given"))
         assert defaults == [constant] * 3, call

@@ -51,7 +51,7 @@ def test_csv_round_trip(tmp_path: Path) -> None:
     path = str(tmp_path / "rows.csv")
     rows: list[Value] = [{"a": 1, "b": "x"}, None, {"b": 2.5, "c": 9}, {"a": 'p"q,', "b": None}]
     assert std.write_csv(path, rows) is True
-    assert Path(path).read_text() == 'a,b,c\n1,x,\n,2.5,9\n"p""q,",null,\n'
+    assert Path(path).read_text() == 'a,b,c\n1,x,\n,2.5,9\n"p""q,",,\n'
     std.write_csv(path, [])
     assert std.read_csv(path) == []
     Path(path).write_text("a, b ,c\r\n\n 1 ,2.5,x\n7\n")
@@ -155,13 +155,6 @@ def test_async_variants_match_the_sync_builtins() -> None:
 
 def test_plain_functions_serve_as_lambdas() -> None:
     assert std.map([1, 2], lambda x: x * 2) == [2, 4]
-
-
-def test_unsupported_builtins_name_their_family() -> None:
-    with pytest.raises(SomaError, match=r"think\(\) is not supported: model calls"):
-        std.think("hi")
-    with pytest.raises(SomaError, match=r"svd_lowrank.*linear algebra and risk"):
-        std.svd_lowrank([[1.0]], {})
 
 
 def test_the_catalog_and_the_library_agree() -> None:

@@ -15,7 +15,6 @@ from somac.load import load, load_text
 from somac.lsp.indexer import build_symbol_index
 from somac.lsp.outline import outline
 from somac.manifest import Manifest
-from somac.reports.describe import describe
 from somart.testing import TestApp
 from tests.runtime.migrations.migration_programs import spec_of
 from tests.support.module_printer import cell_text
@@ -31,8 +30,8 @@ CELL = """cell Shop {{
 }}"""
 
 
-def diagnostics(source, edition="2028"):
-    loaded = load_text(source, edition=edition)
+def diagnostics(source):
+    loaded = load_text(source)
     return loaded.diagnostics or check(loaded.program, Manifest())
 
 
@@ -42,8 +41,8 @@ def test_the_tests_of_a_program_pass(path, capsys):
     assert run_command(["test", str(path)]) == 0
     assert "warning" not in "".join(capsys.readouterr())
     assert format_text(path.read_text()).text == path.read_text()
-    for cell in parse(Source("", path.read_text()), edition="2028").module.cells:
-        assert parse(Source("", cell_text(cell, 0)), edition="2028").module.cells == (cell,)
+    for cell in parse(Source("", path.read_text())).module.cells:
+        assert parse(Source("", cell_text(cell, 0))).module.cells == (cell,)
 
 
 @pytest.mark.parametrize(
@@ -90,8 +89,7 @@ def test_a_mistake_is_reported_once_in_the_words_of_the_source(body, more, code,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_the_new_words_remain_names(edition):
+def test_the_new_words_remain_names():
     source = """cell Shop {
         on workflow(step: Int, until: Int) {
             let abort = { step, until }
@@ -101,14 +99,14 @@ def test_the_new_words_remain_names(edition):
             step
         }
     }"""
-    with TestApp(spec_of(source, edition), None) as app:
+    with TestApp(spec_of(source), None) as app:
         assert app.Shop.workflow(2, 3) == 4
 
 
 @pytest.mark.slow
 def test_a_loop_may_pass_many_items_without_a_step():
     body = "for n in range(0, 3000) { if n % 2000 == 0 { step a: act(n) }  go.set(id, n) }"
-    with TestApp(spec_of(CELL.format(body, ""), "2028"), None) as app:
+    with TestApp(spec_of(CELL.format(body, "")), None) as app:
         app.Shop.flow("r")
         app.clock.move(minutes=1)
         assert app.Shop.result() == ["done", 2999]
@@ -119,11 +117,10 @@ def test_tools_show_the_source():
     program, text = load(BILLING).program, BILLING.read_text()
     steps = ["charging", "refunding", "waiting"]
     (entry,) = (entry for entry in outline(program)[0].below if entry.name == "upgrade")
-    described, page = describe(program), program_page(program, "Billing").markdown
+    page = program_page(program, "Billing").markdown
     assert [step.name for step in entry.below] == steps
-    assert [step["name"] for step in described["cells"][0]["workflows"][0]["steps"]] == steps
     assert "### Workflow upgrade\n\nSells a seat." in page
-    assert "wf" not in f"{outline(program)} {described['cells']} {page}".replace(str(BILLING), "")
+    assert "wf" not in f"{outline(program)} {page}".replace(str(BILLING), "")
     index = build_symbol_index(program)
     for use, declaration in (("receipt) [", "receipt ="), ("refund(", "refund(receipt:")):
         symbol = index.at(str(BILLING), text.index(use)).symbol
@@ -139,7 +136,7 @@ def test_tools_show_the_source():
     ],
 )
 def test_the_rejection_that_aborts_a_run_is_logged_once(body, state, caplog):
-    with TestApp(spec_of(CELL.format(body, ""), "2028"), None) as app:
+    with TestApp(spec_of(CELL.format(body, "")), None) as app:
         app.Shop.flow("r")
         app.clock.move(minutes=1)
         assert app.Shop.result()[0] == state

@@ -33,7 +33,7 @@ from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import REMEDY, StorageHealth, damaged_error, storage_error
 from .encryption import SEALED, Cipher, check_key, load_key
-from .member_directory import reject_strong_member, reject_unapplied_log
+from .member_directory import reject_etcd_member, reject_strong_member, reject_unapplied_log
 from .row_checksums import (
     ADDED_OR_MISSING,
     CHANGED,
@@ -62,6 +62,9 @@ RESTORING = "soma.restoring"
 
 LEGACY_INDEX_FILES = "soma.index-*"
 """Soma 0.2 kept its indexes in these files, and rebuilds them if they are missing."""
+
+BEGAN_EMPTY = "began empty"
+"""The key in `soma_meta` of a file that a node has created, and not a restore or an old release."""
 
 _VERSION = "1"
 
@@ -206,6 +209,8 @@ class Database:
                 self._connection.execute(f"PRAGMA {pragma}")
             self._connection.execute(f"PRAGMA cache_size = -{limits.DATABASE_CACHE_KIB}")
             known = self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
+            if known and self._role != "tool":
+                reject_etcd_member(self._connection, self.path.parent)
             if known and self._role == "standalone":
                 reject_strong_member(self._connection, self.path.parent)
                 reject_unapplied_log(self._connection, self.path.parent)
@@ -235,6 +240,8 @@ class Database:
         run("UPDATE soma_meta SET value = value + 1 WHERE key = 'opens'")
         staging_tables.retire_staging_tables(run)
         self._read_catalogue()
+        if not self._sql and self._role != "tool":
+            run("INSERT OR IGNORE INTO soma_meta VALUES (?, 1)", (BEGAN_EMPTY,))
         self._checksums.open(self.opens)
 
     def _read_catalogue(self) -> None:
