@@ -41,8 +41,8 @@ def teams(code=""):
     return TEAMS.replace("CODE", code)
 
 
-def table_of(source, edition="2028"):
-    program = load_program(source, edition)
+def table_of(source):
+    program = load_program(source)
     errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
     assert not errors, (errors, source)
     return access_table(program, Manifest())

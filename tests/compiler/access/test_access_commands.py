@@ -28,7 +28,7 @@ MAIN, FILE = Path("main.cell"), Path("main.access.toml")
 @pytest.fixture(autouse=True)
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\nentry = "main.cell"\n')
+    Path("soma.toml").write_text('[package]\nname = "a"\nentry = "main.cell"\n')
     MAIN.write_text(PRIVATE)
 
 

@@ -129,7 +129,7 @@ def test_the_settings_of_an_identity_provider_are_recorded(settings):
 
 def test_a_login_handler_cannot_be_removed_unseen():
     edit = ";; cell Login { «on admit(who: Caller) -> Caller [login] { who }»«» }"
-    old, new = (load_program(source, "2028") for source in versions(edit))
+    old, new = (load_program(source) for source in versions(edit))
     assert any(x.fails for x in changes_since(table_of(old), table_of(new), new, Manifest()))
 
 

@@ -8,8 +8,8 @@ from somac.manifest import Manifest
 from tests.support.programs import load_program
 
 
-def checked(source, edition="2028"):
-    program = load_program(source, edition)
+def checked(source):
+    program = load_program(source)
     errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
     assert not errors, (errors, source)
     return program
@@ -21,14 +21,14 @@ def sides_of(source):
     return ["".join(x for at, x in enumerate(parts) if at % 3 in (0, side)) for side in (1, 2)]
 
 
-def changes_between(old, new, edition="2028"):
+def changes_between(old, new):
     assert old != new
-    program = checked(new, edition)
-    return changes_since(table_of(checked(old, edition)), table_of(program), program, Manifest())
+    program = checked(new)
+    return changes_since(table_of(checked(old)), table_of(program), program, Manifest())
 
 
-def kinds_between(old, new, edition="2028"):
-    return {change.kind.value for change in changes_between(old, new, edition)}
+def kinds_between(old, new):
+    return {change.kind.value for change in changes_between(old, new)}
 
 
 def route_text(source, name):

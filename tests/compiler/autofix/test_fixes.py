@@ -14,26 +14,25 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
 def fixed(text: str) -> str:
     """Apply all fixes and return the source, which must still parse."""
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     result = apply_edits(text, (edit for fix in find_fixes(program) for edit in fix.edits))
-    assert load_text(result, edition=LATEST).program is not None, result
+    assert load_text(result).program is not None, result
     return result
 
 
 def messages(text: str) -> list[str]:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return [fix.message for fix in find_fixes(program)]
 
 
 def codes(text: str) -> set[str]:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return {d.code for d in check(program, Manifest())}
 
@@ -228,6 +227,6 @@ def test_a_misspelled_type_is_corrected() -> None:
 
 
 def test_the_type_number_is_not_narrowed_to_int() -> None:
-    program = load_text("cell type Item { price: number }", edition=LATEST).program
+    program = load_text("cell type Item { price: number }").program
     assert program is not None
     assert find_fixes(program) == ()

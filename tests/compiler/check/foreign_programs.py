@@ -14,7 +14,6 @@ from somac.frontend.syntax.foreign_syntax import hints
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
-from somart.core.base.editions import LATEST
 from somart.core.values.json_codec import to_json
 from tests.compiler.check.checked_programs import app_of
 
@@ -163,31 +162,31 @@ def read_cases(path: Path, around: str = "") -> list[Case]:
     return found
 
 
-def summary(text: str, edition: str | None = LATEST) -> str:
+def summary(text: str) -> str:
     """Return the position and code of each diagnostic, with the name or text of its hint."""
     names = {(h.message, f"for example, `{h.example}`"): h.name for h in hints().values()}
     return " & ".join(
         f"{d.span.line}:{d.span.column} {d.code} {names.get((d.hint or d.message, d.fix), d.hint)}"
-        for d in messages(text, edition=edition)
+        for d in messages(text)
     )
 
 
 @cache
-def messages(text: str, edition: str | None = LATEST) -> list[Diagnostic]:
+def messages(text: str) -> list[Diagnostic]:
     """Return the errors that `check` reports."""
-    loaded = load_text(text, edition=edition)
+    loaded = load_text(text)
     found = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
     return [d for d in found if d.severity is Severity.ERROR or d.foreign]
 
 
-def result(text: str, edition: str | None = LATEST) -> str:
+def result(text: str) -> str:
     """Return the result of the handler `run`, formatted as Soma prints it."""
-    program = load_text(text, edition=edition).program
+    program = load_text(text).program
     assert program is not None
     cell, handler = next(
         (c.name, s) for c in program.cells for s in c.sections if getattr(s, "name", "") == "run"
     )
-    with app_of(text, edition=edition) as app:
+    with app_of(text) as app:
         try:
             return to_json(app.call(cell, "run", [ARGUMENTS[p.name] for p in handler.params]))
         except SomaError as error:

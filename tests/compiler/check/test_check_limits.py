@@ -10,7 +10,6 @@ from somac.check import check
 from somac.frontend.base import limits
 from somac.load import load, load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT
 
 BUDGET_CALLS = 72_000
@@ -22,7 +21,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
 
 
 def test_a_file_that_is_too_large() -> None:
-    loaded = load_text(" " * (limits.FILE_CHARACTERS + 1), edition=LATEST)
+    loaded = load_text(" " * (limits.FILE_CHARACTERS + 1))
     assert [d.code for d in loaded.diagnostics] == ["E021"]
 
 

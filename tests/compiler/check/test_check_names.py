@@ -131,7 +131,7 @@ def test_builtins_are_known(name: str) -> None:
 @settings(max_examples=60, deadline=None)
 def test_checking_never_raises(text: str) -> None:
     loaded = load_text(
-        f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}", edition=LATEST
+        f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}"
     )
     if loaded.program is not None:
         assert isinstance(check(loaded.program, Manifest()), tuple)

@@ -13,7 +13,6 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable, property_table
-from somart.core.base.editions import LATEST
 from somart.core.base.units import format_duration
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
@@ -22,7 +21,7 @@ NAMES = [info.name for info in BUILT_IN]
 
 def messages(properties: str, extra: str = "") -> list[str]:
     loaded = load_text(
-        f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}", edition=LATEST
+        f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}"
     )
     assert loaded.program is not None
     found = check(loaded.program, Manifest())
@@ -85,12 +84,12 @@ def test_a_program_replaces_a_built_in_property() -> None:
         # Contradiction is symmetric, so the rule declared by `ephemeral` still applies.
         "error: contradictory memory properties on 's': persistent and ephemeral cannot coexist"
     ]
-    program = load_text(f"{own} cell A {{ }}", edition=LATEST).program
+    program = load_text(f"{own} cell A {{ }}").program
     assert program is not None
     assert property_table(program).by_name["persistent"].group is None
 
 
 def test_property_errors_have_error_severity() -> None:
-    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }", edition=LATEST)
+    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }")
     assert loaded.program is not None
     assert [d.severity for d in check(loaded.program, Manifest())] == [Severity.ERROR]

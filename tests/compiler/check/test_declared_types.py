@@ -4,7 +4,6 @@ import pytest
 
 from somac.load import load_text
 from somac.reports.describe import describe
-from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
 from tests.compiler.check.checked_programs import app_of, errors, findings
 
@@ -95,7 +94,7 @@ def test_a_call_with_too_few_or_too_many_arguments_is_rejected():
 
 def test_describe_shows_defaults_and_records():
     outline = describe(
-        load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }", edition=LATEST).program
+        load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }").program
     )
     assert outline["cells"][0]["handlers"][0]["params"] == [
         {"name": "a", "type": "Order"},

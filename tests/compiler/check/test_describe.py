@@ -6,7 +6,6 @@ import json
 
 from somac.load import load_text
 from somac.reports.describe import describe, props_text
-from somart.core.base.editions import LATEST
 
 TEXT = """\
 cell agent Shop {
@@ -28,7 +27,7 @@ cell type T { variants { A } }
 
 
 def test_outline_contents() -> None:
-    program = load_text(TEXT, "shop.cell", edition=LATEST).program
+    program = load_text(TEXT, "shop.cell").program
     assert program is not None
     outline = describe(program)
     assert (outline["file"], outline["imports"]) == ("shop.cell", [])
@@ -62,7 +61,7 @@ def test_outline_contents() -> None:
 
 
 def test_an_outline_is_json_with_ascending_keys() -> None:
-    program = load_text(TEXT, "shop.cell", edition=LATEST).program
+    program = load_text(TEXT, "shop.cell").program
     assert program is not None
     outline = describe(program)
     assert json.dumps(outline) == json.dumps(outline, sort_keys=True)

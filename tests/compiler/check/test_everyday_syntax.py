@@ -7,7 +7,6 @@ from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.load import load_text
 from somart import SomaError
-from somart.core.base.editions import LATEST
 from tests.compiler.check.checked_programs import app_of, errors
 from tests.support.module_printer import print_module
 
@@ -36,7 +35,7 @@ cell Main {
 USER = {"id": 1, "bio": "old"}
 
 
-def run(body, edition=LATEST):
+def run(body):
     with app_of(PROGRAM.replace("BODY", body), edition=edition) as app:
         return app.call("Main", "run", ["ann", [10, 20, 30], USER])
 
@@ -113,7 +112,7 @@ def test_a_wrong_value_is_an_error(body, message):
     ],
 )
 def test_invalid_programs(text, code):
-    assert {d.code for d in load_text(text, edition=LATEST).diagnostics} == {code}
+    assert {d.code for d in load_text(text).diagnostics} == {code}
 
 
 def test_a_qualified_call_is_checked():

@@ -24,7 +24,7 @@ VIEW = "r => { ...r, file: file_info(r.file), cover: file_info(r.cover) }"
 
 def codes(code, size="9MiB"):
     text = PROGRAM.replace("CODE", code).replace("SIZE", size)
-    diagnostics = check(load_text(text, edition="2028").program, Manifest())
+    diagnostics = check(load_text(text).program, Manifest())
     assert not [d.message for d in diagnostics if d.severity is Severity.ERROR]
     return " ".join(sorted({d.code for d in diagnostics if d.code.startswith("W4")}))
 

@@ -10,7 +10,6 @@ import pytest
 
 from somac.frontend.syntax.foreign_syntax import Hint, code_only, hints
 from somac.load import load_text
-from somart.core.base.editions import LATEST
 from tests.compiler.check.foreign_programs import (
     SERVICE,
     SHOP,
@@ -174,7 +173,7 @@ def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
             put = rng.choice(["", "(", "}", "[", ":", "\n", f" {rng.choice(words)} "])
             text = text[:start] + put + text[start + rng.randrange(8) :]
         assert all(d.message for d in messages(text))
-        assert fixed(text) == text or load_text(fixed(text), edition=LATEST).program is not None
+        assert fixed(text) == text or load_text(fixed(text)).program is not None
 
 
 def test_a_destructuring_let_is_not_an_element_assignment() -> None:
@@ -191,5 +190,5 @@ def test_a_destructuring_let_is_not_an_element_assignment() -> None:
     ],
 )
 def test_a_foreign_pattern_gets_its_own_hint(arm: str, hint: str) -> None:
-    loaded = load_text(program(f"match n {{\n{arm}\n_ -> 0 }}"), "app.cell", edition=LATEST)
+    loaded = load_text(program(f"match n {{\n{arm}\n_ -> 0 }}"), "app.cell")
     assert hints()[hint].message in repr(loaded.diagnostics[0])

@@ -263,7 +263,7 @@ def test_similar_code_that_works_gets_none(snippet):
 def test_the_fix_of_a_unit_gives_the_intended_value(body, expected, tmp_path):
     main = tmp_path / "app.cell"
     main.write_text(f"cell A {{ on f() {{ {body} }} }}")
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     assert run_command(["fix", str(main)]) == 0
     fixed = main.read_text()
     assert diagnostics(fixed) == []

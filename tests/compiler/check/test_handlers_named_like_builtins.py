@@ -14,6 +14,6 @@ def test_it_gets_its_request_and_named_arguments():
         approve(1)
         approve(1, note: "fine")
     }"""
-    unit = load_text(source, "a.cell", edition="2028")
+    unit = load_text(source, "a.cell")
     diagnostics = unit.diagnostics or check(unit.program, Manifest())
     assert [item.message for item in diagnostics if item.code.startswith("E")] == []

@@ -9,7 +9,7 @@ from somac.manifest import Manifest
 
 
 def diagnostics(text):
-    loaded = load_text(text, "app.cell", edition="2028")
+    loaded = load_text(text, "app.cell")
     return [*loaded.diagnostics, *check(loaded.program, Manifest())]
 
 

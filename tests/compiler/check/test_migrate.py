@@ -270,7 +270,7 @@ def test_a_new_field_that_only_old_nodes_would_send_is_reported(
 ):
     text = """cell type Shown { name: String }  cell type User { name: String %s }
     cell A { memory { users: Map<Int, User> [persistent] }  on index() %s }"""
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     old, new = tmp_path / "old.cell", tmp_path / "new.cell"
     for path, field, route in (old, "", before), (new, ", pin: Int = 0", after):
         path.write_text(text % (field, route.replace("§", '[GET "/", scan]')))

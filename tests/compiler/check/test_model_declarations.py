@@ -6,13 +6,12 @@ from somac.check import check
 from somac.frontend.syntax.printer import params_text
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 ENUMS = "cell type A { variants { On, Off } } cell type B { variants { On, Lit } }"
 
 
 def messages(text):
-    loaded = load_text(text, edition="2028")
+    loaded = load_text(text)
     found = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
     return [one.message for one in found]
 
@@ -67,7 +66,7 @@ def test_derived_records_are_expanded():
         cell type Own { ...Base, b: Bool }
         cell type Tree<T> { value: T?, children: List<Tree<T>> }
         cell C { on f(tree: Tree<Own>, change: Patch<Own>) { } }"""
-    records = load_text(text, edition=LATEST).program.records
+    records = load_text(text).program.records
     assert {name: (params_text(one.fields), one.partial) for name, one in records.items()} == {
         "Base": ("a: Int = 1, b: String", False),
         "Own": ("a: Int = 1, b: Bool", False),
@@ -78,5 +77,5 @@ def test_derived_records_are_expanded():
 
 def test_an_unknown_constraint_of_a_decimal_says_how_to_limit_its_places():
     text = "cell type R { a: Decimal [decimal_places(2)] } cell M { }"
-    [diagnostic] = check(load_text(text, edition="2028").program, Manifest())
+    [diagnostic] = check(load_text(text).program, Manifest())
     assert "`require amount == decimal(amount, 2)`" in diagnostic.fix

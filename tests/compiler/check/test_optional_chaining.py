@@ -2,7 +2,6 @@
 
 import pytest
 
-from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError
 from tests.compiler.check.checked_programs import app_of, findings
 
@@ -15,7 +14,7 @@ cell A {{
 """
 
 
-def told(body, edition=LATEST):
+def told(body):
     return [
         found.fix
         for found in findings(CELL.format(body=body), edition=edition)

@@ -41,7 +41,7 @@ def unshared(text, **options):
 
 
 def project(folder, main, library):
-    (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "shop"\n')
     (folder / "lib").mkdir()
     (folder / "lib" / "other.cell").write_text(library)
     (folder / "main.cell").write_text(f"use lib::other\n{main}")
@@ -89,7 +89,7 @@ def test_the_memory_budget_covers_all_cells_together():
 def test_a_deployment_counts_the_top_level_sizes_once():
     own = 'cell Own { scale { memory: "1Gi" } }'
     text = f'scale {{ replicas: 3, memory: "2Gi", disk: "5Gi" }} cell A {{}} cell B {{}} {own}'
-    spec = deployment_spec(load_text(text, edition="2028").program, Manifest(), "app", "app.cell")
+    spec = deployment_spec(load_text(text).program, Manifest(), "app", "app.cell")
     assert (spec.replicas, spec.memory_bytes, spec.disk) == (3, 3 << 30, "5Gi")
 
 
@@ -106,8 +106,8 @@ def test_migrate_reports_only_the_cells_with_rows_to_merge():
 
 def test_the_rules_of_a_consistency_level_apply_to_inheriting_cells():
     flow = "cell Flows { workflow wait(id: Int) { step nap: sleep 1d } }"
-    assert load_text(f"{SCALE} {flow}", edition="2028").program is not None
-    assert load_text(f"scale {{ consistency: eventual }} {flow}", edition="2028").program is None
+    assert load_text(f"{SCALE} {flow}").program is not None
+    assert load_text(f"scale {{ consistency: eventual }} {flow}").program is None
 
 
 @pytest.mark.parametrize("part", UNSHARED)
@@ -145,7 +145,7 @@ def test_a_local_cell_is_not_shared_on_postgresql():
 
 @pytest.mark.parametrize("body", [SCALE, "memory { rows: Map<Int, Int> [consistent] }"])
 def test_a_local_cell_cannot_be_shared(body):
-    loaded = load_text(f"cell Cache [local] {{ {body} }}", edition="2028")
+    loaded = load_text(f"cell Cache [local] {{ {body} }}")
     assert [d.code for d in loaded.diagnostics] == ["E169"]
 
 
@@ -190,7 +190,7 @@ def test_deploy_warns_unless_postgresql_shares_the_cell(options, count, tmp_path
 def test_the_section_is_formatted_and_documented():
     text = f"{SCALE}\n\ncell Shop {{\n    on f() {{ 1 }}\n}}\n"
     assert format_text(text.replace(", ", "  ")).text == text
-    assert SCALE in program_page(load_text(text, edition="2028").program, "shop").markdown
+    assert SCALE in program_page(load_text(text).program, "shop").markdown
 
 
 @pytest.mark.parametrize("part", ["job queue", "next_id() counter"])

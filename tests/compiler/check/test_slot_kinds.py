@@ -24,7 +24,7 @@ def source_of(declared, body):
 
 def outcome(source):
     """Return the handler's result and the warnings about kinds of slots."""
-    program = load_text(source, "app.cell", edition="2028").program
+    program = load_text(source, "app.cell").program
     warnings = [warning for warning in check(program, Manifest()) if warning.code == "A451"]
     with App(compile_program(program), StandaloneEngine()) as app:
         return app.call("A", "f"), warnings

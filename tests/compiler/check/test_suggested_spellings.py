@@ -6,7 +6,7 @@ from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\n'
+MANIFEST = '[package]\nname = "app"\n'
 PROGRAM = """cell A {
     on f(s: String, xs: List<Int>, ages: Map<String, Int>, t: DateTime, day: Date, code: Int) {
         %s
@@ -89,7 +89,7 @@ LEFT_TO_THE_AUTHOR = [
 
 
 def messages(body):
-    loaded = load_text(PROGRAM % body, edition="2028")
+    loaded = load_text(PROGRAM % body)
     diagnostics = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
     return [f"{d.message} {d.hint} {d.fix}" for d in diagnostics]
 

@@ -34,6 +34,6 @@ PROGRAM = """cell A {
 )
 def test_a_slot_that_is_not_erased_is_reported(slot_property, statement, is_reported):
     text = PROGRAM.replace("PROPERTY", slot_property).replace("STATEMENT", statement)
-    diagnostics = check(load_text(text, "app.cell", edition="2028").program, Manifest())
+    diagnostics = check(load_text(text, "app.cell").program, Manifest())
     assert not [error.message for error in diagnostics if error.severity is Severity.ERROR]
     assert any(warning.code == "W136" for warning in diagnostics) == is_reported

@@ -41,7 +41,7 @@ def codes(code, edition, severity):
 def on_snippet(soma_on):
     """Return a function that runs a command, after writing the program if one is given."""
 
-    def run(command, code=None, edition="2028"):
+    def run(command, code=None):
         if code is None:
             done = call_soma(*command.split(), "main.cell")
         else:

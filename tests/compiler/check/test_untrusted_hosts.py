@@ -74,7 +74,7 @@ SILENT = [
 @pytest.mark.parametrize("body", REPORTED + SILENT)
 def test_a_host_from_a_client_is_reported(body):
     text = PROGRAM.replace("BODY", body.replace("; ", "\n"))
-    diagnostics = check(load_text(text, "app.cell", edition="2028").program, Manifest())
+    diagnostics = check(load_text(text, "app.cell").program, Manifest())
     assert not [error.message for error in diagnostics if error.severity is Severity.ERROR]
     messages = [warning.message for warning in diagnostics if warning.code == "A520"]
     expected = ["a client of 'add' can choose the host to which this sends a request"]

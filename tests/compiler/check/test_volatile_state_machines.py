@@ -5,7 +5,6 @@ import pytest
 from somac.check.state_machines.volatile_state_machines import volatile_machines
 from somac.load import load_text
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from somart.core.txn.machines.entity_state_machine import volatile_machines as forgotten_at_run_time
 from tests.compiler.check.checked_programs import findings
@@ -25,7 +24,7 @@ MACHINE = "state m { initial: a a -> b }"
     ],
 )
 def test_states_persist_if_any_slot_does(memory, forgotten):
-    program = load_text(f"cell A {{ {memory} {MACHINE} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {memory} {MACHINE} }}").program
     assert [machine.name for _, machine in volatile_machines(program)] == forgotten
     with App(compile_program(program), StandaloneEngine(None)) as app:
         assert app.persistent == (not forgotten)
@@ -34,7 +33,7 @@ def test_states_persist_if_any_slot_does(memory, forgotten):
 
 def test_a_slot_of_another_cell_counts():
     other = "cell B { memory { s: Map<String, Int> [persistent] } }"
-    program = load_text(f"cell A {{ {MACHINE} }} {other}", edition=LATEST).program
+    program = load_text(f"cell A {{ {MACHINE} }} {other}").program
     assert volatile_machines(program) == ()
 
 
@@ -47,7 +46,7 @@ def test_a_slot_of_another_cell_counts():
     ],
 )
 def test_consensus_persists_replicated_states(scale, forgotten):
-    program = load_text(f"cell A {{ {MACHINE} scale {{ {scale} }} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {MACHINE} scale {{ {scale} }} }}").program
     assert [machine.name for _, machine in volatile_machines(program)] == forgotten
 
 

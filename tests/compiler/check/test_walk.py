@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import child_fields, children, walk
 from somac.load import load_text
-from somart.core.base.editions import LATEST
 
 LEAVES = st.integers(0, 99).map(n.Int) | st.sampled_from(["a", "b"]).map(n.Name)
 TREES = st.recursive(
@@ -56,7 +55,6 @@ def test_a_walk_reaches_interpolations_patterns_and_guards() -> None:
     program = load_text(
         "cell A { state m { initial: a a -> b { guard { g } effect { e() } } }"
         ' on f(v: Int) { match v { {x: p} if q -> "{h}" } } }',
-        edition=LATEST,
     ).program
     assert program is not None
     names = {node.name for node in walk(program.cells[0]) if isinstance(node, n.Name)}

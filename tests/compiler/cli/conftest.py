@@ -8,9 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from somart.core.base.editions import LATEST
 from tests.support.commands import Done, run_python, run_soma
-from tests.support.programs import with_edition
 
 
 @pytest.fixture(scope="session")
@@ -39,15 +37,12 @@ def soma(tmp_path: Path, cache: Path) -> Callable[..., Done]:
 
 @pytest.fixture
 def cell(tmp_path: Path) -> Callable[..., Path]:
-    """Return a function that writes a file of the test's project, which gets `edition`."""
+    """Return a function that writes a file of the test's project."""
 
-    def write(text: str, name: str = "app.cell", edition: str | None = LATEST) -> Path:
+    def write(text: str, name: str = "app.cell") -> Path:
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        manifest = tmp_path / "soma.toml"
-        path.write_text(with_edition(text, edition) if path == manifest else text, "utf-8")
-        if edition and not manifest.exists():
-            manifest.write_text(with_edition("", edition), "utf-8")
+        path.write_text(text, "utf-8")
         return path.relative_to(tmp_path)
 
     return write

@@ -9,7 +9,7 @@ from somac.cli import run_command
 from somart.core.protocols.wire.cluster_options import address_of
 from somart.operator_commands.http_commands import page_url
 
-TOML = '[package]\nname = "app"\nedition = "2028"\n'
+TOML = '[package]\nname = "app"\n'
 RULES = """cell A {
     memory { n: Map<String, Int> [persistent] }
     on add() { n.set("a", (n["a"] ?? 0) + 1) }

@@ -59,7 +59,7 @@ def test_fix_upgrades_a_program_that_needs_no_decision(project):
     project("on half(n: Int) { let x = n * 1.0  x /= 2  x }", "2027")
     source = Path("app.cell").read_text()
     assert invoke(["fix", "app.cell"]) == 0
-    assert Path("soma.toml").read_text() == '[package]\nname = "app"\nedition = "2028"\n'
+    assert Path("soma.toml").read_text() == '[package]\nname = "app"\n'
     assert Path("app.cell").read_text() == source
 
 

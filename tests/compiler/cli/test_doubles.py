@@ -54,7 +54,7 @@ def run(tmp_path, monkeypatch, capsys, server):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("no_proxy", "*")
 
-    def run(*tests, send=REQUEST, more="", edition="2028", command="test", text=SHOP):
+    def run(*tests, send=REQUEST, more="", command="test", text=SHOP):
         text = text.replace("SEND", send).replace("MORE", more)
         text += "".join(f'test "t{at}" {{\n{one}\n}}\n' for at, one in enumerate(tests))
         Path("main.cell").write_text(text.replace("URL", server.url))

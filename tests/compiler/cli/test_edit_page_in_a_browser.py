@@ -91,7 +91,7 @@ TALK = {
 def site(tmp_path_factory):
     folder = tmp_path_factory.mktemp("talks")
     (folder / "talks.cell").write_text(PROGRAM)
-    (folder / "soma.toml").write_text('[package]\nname = "talks"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "talks"\n')
     server = Server([*SOMA, "serve", "talks.cell"], folder, folder / "data")
     yield server.url
     server.stop()

@@ -62,7 +62,7 @@ TYPED = {"title": '"><i>', "seats": "many", "starts": "2028-07-01T09:30", "summa
 @pytest.fixture
 def page(tmp_path: Path) -> Iterator[Page]:
     (tmp_path / "talks.cell").write_text(PROGRAM)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "talks"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "talks"\n')
     command = [*SOMA, "serve", "talks.cell"]
     server = Server(command, tmp_path, tmp_path / "data")
     try:

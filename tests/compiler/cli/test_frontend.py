@@ -23,7 +23,7 @@ cell Cards {
     on download(name: String) [GET "/api/download", user, effects] { markup("<h2>{name}</h2>") }
 }
 """
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\n[serve]\nfrontend = "web"\n'
+MANIFEST = '[package]\nname = "app"\n[serve]\nfrontend = "web"\n'
 PAGE, SCRIPT, BUNDLE = "<h1>App</h1>", "run();" * 30_000, "/assets/index-BxK3_q9Z.js"
 FILES = {"/index.html": PAGE, BUNDLE: SCRIPT, "/.env": "", "/api/cards": "", "/static/a.js": "a"}
 NAVIGATION = {"Accept": "text/html"}

@@ -6,7 +6,6 @@ from somac.cli import run_command
 
 MANIFEST = """[package]
 name = "app"
-edition = "2028"
 [webhooks.stripe]
 secret = "env:STRIPE_SECRET"
 """

@@ -44,7 +44,7 @@ class Container:
         scale = "scale { replicas: 2, consistency: strong }" if backend == "cluster" else ""
         source = folder / "app.cell"
         source.write_text(NOTES.replace("SCALE", scale))
-        manifest = f'[package]\nname = "app"\nedition = "2028"\n[serve]\nport = {self.port}\n'
+        manifest = f'[package]\nname = "app"\n[serve]\nport = {self.port}\n'
         (folder / "soma.toml").write_text(manifest)
         build = ["build", str(source), "-o", str(folder / "dist"), "--backend", backend]
         assert run_command([*build, *build_options]) == 0

@@ -35,7 +35,7 @@ LIST_MODULES = "import json, sys; print(json.dumps(list(sys.modules)))"
 @pytest.fixture
 def build(soma, cell, tmp_path):
     def run(*options, scale=""):
-        cell('[package]\nname = "app"\nedition = "2028"\n', "soma.toml")
+        cell('[package]\nname = "app"\n', "soma.toml")
         done = soma("build", cell(PROGRAM.replace("SCALE", scale)), "-o", "dist", *options)
         assert done.code == 0, done.err
         share_bytecode(tmp_path / "dist")

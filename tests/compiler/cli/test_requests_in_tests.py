@@ -11,7 +11,6 @@ pytestmark = pytest.mark.slow
 
 TOML = """[package]
 name = "app"
-edition = "2028"
 [auth.jwt]
 secret = "env:UNSET_IN_TESTS"
 [webhooks.stripe]

@@ -148,7 +148,7 @@ cell Notes {
 def test_a_package_obeys_constraints_that_only_a_newer_version_has(
     soma, cell, tmp_path, database_url, field, constraint, allowed, forbidden
 ):
-    cell('[package]\nname = "app"\nedition = "2028"\n', "soma.toml")
+    cell('[package]\nname = "app"\n', "soma.toml")
     with ExitStack() as stack:
 
         def start(version, declaration):

@@ -50,22 +50,22 @@ def isolated(tmp_path, monkeypatch):
 
 @pytest.fixture
 def shop(cell):
-    cell('[package]\nname = "app"\nedition = "2028"\n', "soma.toml")
+    cell('[package]\nname = "app"\n', "soma.toml")
     return cell(SHOP)
 
 
-def spec_of(source, edition="2028"):
+def spec_of(source):
     return compile_text(source, edition=edition)
 
 
-def value_of(declared, expression="X", edition="2028", **options):
+def value_of(declared, expression="X", **options):
     source = f"{TYPES}setting X: {declared}\ncell A {{ on f() {{ {expression} }} }}"
     assert not problems(source, edition)
     with open_app(spec_of(source, edition), None, **options) as app:
         return app.A.f()
 
 
-def problems(source, edition="2028"):
+def problems(source):
     loaded = load_text(source, edition=edition)
     found = loaded.diagnostics or check(loaded.program, Manifest())
     return [f"{one.severity.name} {one.code}" for one in found if one.severity.name != "NOTE"]
@@ -291,7 +291,7 @@ def test_tools_need_no_values(soma, shop):
 
 
 def test_deployment_files_and_documentation_list_them():
-    program = load_text(SHOP, edition="2028").program
+    program = load_text(SHOP).program
     facts = deployment_spec(program, Manifest(), "app", "app.cell")
     texts = [
         [*files_for(kind, one).items()]

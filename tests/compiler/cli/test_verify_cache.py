@@ -101,7 +101,7 @@ def test_the_search_follows_the_current_test_files(program, capsys) -> None:
         rule "none" seen.len == 0
         on add(word: String) { if sha256(word) == sha256(sha256("tea")) { seen.set("a", 1) } }
     }""")
-    Path("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\nentry = "app.cell"')
+    Path("soma.toml").write_text('[package]\nname = "app"\nentry = "app.cell"')
     assert verify_files(["app.cell"], Wanted()) == 0
     Path("tests").mkdir()
     Path("tests/add.cell").write_text('test "t" { unknown() }')
@@ -132,7 +132,7 @@ def test_no_search_that_reads_a_file_or_a_variable_is_cached(mode, program, monk
         code = verify_files(["app.cell"], Wanted(full=True))
         return code, "data from a hidden row" in capsys.readouterr().out
 
-    program.with_name("soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n', "utf-8")
+    program.with_name("soma.toml").write_text('[package]\nname = "a"\n', "utf-8")
     program.write_text(CARDS.replace("MODE", mode), "utf-8")
     assert verified("off") == (0, False)
     assert verified("open") == (1, True)

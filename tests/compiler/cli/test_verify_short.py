@@ -27,7 +27,7 @@ def output_of(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setattr(workers, "WORKERS", 1)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text(PROGRAM)
 
     def run(*arguments):

@@ -50,7 +50,7 @@ NIGHTLY = 'every day at 02:00 in "UTC"'
 
 def start(folder, url, *options):
     (folder / "shop.cell").write_text(PROGRAM)
-    manifest = '[package]\nname = "shop"\nedition = "2028"\n[serve]\nqueue_timeout = 1\n'
+    manifest = '[package]\nname = "shop"\n[serve]\nqueue_timeout = 1\n'
     (folder / "soma.toml").write_text(manifest)
     options = ("--dashboard-behind-proxy", "--metrics-port", "0", *options)
     return ServedNode(folder, "n1", url, *options, program=folder / "shop.cell")
@@ -98,7 +98,7 @@ def test_due_jobs_are_told_from_later_ones_on_every_worker(tmp_path, database_ur
 
 
 def test_overdue_jobs_degrade_the_verdict(monkeypatch):
-    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
+    spec = compile_text(PROGRAM, path="shop.cell")
     with App(spec, StandaloneEngine()) as app:
         app.call("Shop", "order", [1])
         assert state_of(app, {}, None)["verdict"]["word"] == "Healthy"
@@ -111,7 +111,7 @@ def test_overdue_jobs_degrade_the_verdict(monkeypatch):
 
 
 def test_a_new_job_does_not_hide_an_overdue_one(monkeypatch):
-    spec = compile_text(PROGRAM, path="shop.cell", edition="2028")
+    spec = compile_text(PROGRAM, path="shop.cell")
     with App(spec, StandaloneEngine()) as app:
         app.call("Shop", "order", [1])
         now = app.engine.clock() + 61_000

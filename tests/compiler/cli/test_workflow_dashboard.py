@@ -115,7 +115,7 @@ def test_steps_share_the_pause_switch_of_their_handler(server):
 
 
 def test_an_import_cannot_put_a_run_at_a_step(tmp_path, capsys):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "trips"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "trips"\n')
     (tmp_path / "main.cell").write_text(TRIPS)
     (tmp_path / "guests.csv").write_text("key,value,step\n1,2,booking\n")
     assert invoke(["import", str(tmp_path), str(tmp_path / "guests.csv"), "--state", "step"]) == 1

@@ -7,12 +7,11 @@ import pytest
 from somac.codegen import generate
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
 def module_of(body: str) -> str:
     """The generated module of a cell with these handlers."""
-    loaded = load_text(f"cell C {{ {body} }}", "c.cell", edition=LATEST)
+    loaded = load_text(f"cell C {{ {body} }}", "c.cell")
     assert loaded.program is not None, loaded.diagnostics
     return next(
         m.text for m in generate(loaded.program, Manifest()).modules if "class C(" in m.text

@@ -83,7 +83,7 @@ for at in range({len(HANDLERS)}):
 
 
 def app_of(source):
-    return App(compile_text(source, edition="2028"))
+    return App(compile_text(source))
 
 
 def failure_position(app, handler, *args):
@@ -93,7 +93,7 @@ def failure_position(app, handler, *args):
 
 
 def run_on_source(folder, source, *args):
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     (folder / "app.cell").write_text(source, "utf-8")
     return run_soma(*args, "app.cell", cwd=folder)
 

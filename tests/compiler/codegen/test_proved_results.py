@@ -43,7 +43,7 @@ CHECKED = (
 
 @pytest.mark.parametrize("result", PROVED + CHECKED)
 def test_only_an_exact_result_is_proved(result):
-    program = load_text(PROGRAM.replace("RESULT", result), "app.cell", edition="2028").program
+    program = load_text(PROGRAM.replace("RESULT", result), "app.cell").program
     EffectAnalysis(routines := Routines(program))
     proofs = ResultProofs(routines, CheckedTypes(routines, validated=True))
     assert proofs.is_proved(next(x for x in routines if x.name == "f")) == (result in PROVED)

@@ -27,7 +27,7 @@ cell A {
 }"""
 
 
-def generated(body, edition="2028"):
+def generated(body):
     program = load_program(PROGRAM % body, edition)
     return generate(program, Manifest(), runtime="somart")
 

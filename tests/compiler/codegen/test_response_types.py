@@ -2,11 +2,10 @@
 
 import pytest
 
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_text
 
 
-def told(source, name="f", edition=LATEST):
+def told(source, name="f"):
     spec = compile_text(source, edition=edition)
     info = spec.cells[0].soma_handlers[name]
     return info.returns, info.responses

@@ -37,7 +37,7 @@ def signature(source: str, name: str, edition: str | None = LATEST) -> str:
 )
 def test_declared_types(params, written):
     source = f"cell type Order {{ id: String }} cell A {{ on f({params}) {{ a }} }}"
-    modules = generate(load_text(source, edition=LATEST).program, Manifest()).modules
+    modules = generate(load_text(source).program, Manifest()).modules
     text = next(m.text for m in modules if "def f(" in m.text)
     assert f"def f(self, {written}) -> Value:" in text.replace('"x"', "'x'")
 

@@ -34,7 +34,7 @@ cell Shop {
     on show(id: Int) -> Order [GET "/orders/{id}", user] { orders[id] ?? fail(404, "no order") }
 }
 """
-MANIFEST = '[package]\nname = "nodes"\nedition = "2028"\n'
+MANIFEST = '[package]\nname = "nodes"\n'
 PATHS = [f"/__soma/{page}" for page in (*routing._SYSTEM_PAGES, f"{routing._ENTITY}1")]
 QUERY = "?slot=Shop.orders"
 BODY = json.dumps({"name": "list", "payload": "", "do": "drop", "key": ""})

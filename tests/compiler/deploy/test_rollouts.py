@@ -39,7 +39,7 @@ def generate(folder: Path, kind: str, *scales: str, flags=(), manifest="") -> st
         for n, scale in enumerate(scales)
     )
     (folder / "app.cell").write_text("".join(cells))
-    (folder / "soma.toml").write_text(f'[package]\nname = "app"\nedition = "2028"\n{manifest}')
+    (folder / "soma.toml").write_text(f'[package]\nname = "app"\n{manifest}')
     assert run_command(["deploy", kind, str(folder / "app.cell"), *flags]) == 0
     name = {"docker": "Dockerfile", "systemd": "app.service"}.get(kind, f"{kind}.yaml")
     return (folder / name).read_text()

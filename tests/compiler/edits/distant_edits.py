@@ -27,12 +27,10 @@ cell Lib {
 class Case(NamedTuple):
     lib: str
     main: str
-    edition: str = "2028"
 
     def write(self, version):
         """Write the program as it is before the edit (1) or after it (2)."""
-        edition = f'edition = "{self.edition}"' if self.edition else ""
-        Path("soma.toml").write_text(f'[package]\nname = "app"\n{edition}\n')
+        Path("soma.toml").write_text('[package]\nname = "app"\n')
         Path("lib.cell").write_text(self.lib)
         main = re.sub("«(.*?)\\|(?!>)(.*?)»", lambda edit: edit[version], self.main, flags=re.S)
         Path("main.cell").write_text(f"use lib\n{main}", "utf-8")
@@ -237,16 +235,13 @@ CASES = {
     "a word is a role": Case(
         'cell Lib { on wipe() [POST "/wipe", gardener] { 1 } }',
         route("1", access='role("«admin|gardener»")'),
-        edition="",
     ),
     "a caller passes another type": Case(
         "cell Lib { on twice(n: Int) { n + n } }",
         route('twice(«1|"a"»)'),
-        edition="",
     ),
     "an unknown name gets a suggestion": Case(
         "cell Lib { on broken() { compute_totl(1) } }",
         route("1", rest="on «other|compute_total»(n: Int) { 1 }"),
-        edition="",
     ),
 }

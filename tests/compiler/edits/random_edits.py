@@ -5,7 +5,6 @@ from pathlib import Path
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
-from somac.frontend.editions import edition_of
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 
@@ -15,7 +14,6 @@ class Editor:
 
     def __init__(self, folder, rng):
         self._folder, self._rng = folder, rng
-        self._edition = edition_of(folder / "soma.toml")
         self._trees = {}
 
     def _nodes(self, kind, root=None):
@@ -25,7 +23,7 @@ class Editor:
         for file in sorted(self._folder.rglob("*.cell")):
             key = file, file.read_text("utf-8")
             if key not in self._trees:
-                self._trees[key] = parse(Source(str(file), key[1]), edition=self._edition).module
+                self._trees[key] = parse(Source(str(file), key[1])).module
             found += self._nodes(kind, self._trees[key]) if self._trees[key] else ()
         return found
 

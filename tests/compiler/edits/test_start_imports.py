@@ -10,7 +10,7 @@ import pytest
 pytestmark = pytest.mark.slow
 
 FILES = {
-    "soma.toml": '[package]\nname = "notes"\nedition = "2028"\nentry = "main.cell"\n',
+    "soma.toml": '[package]\nname = "notes"\nentry = "main.cell"\n',
     "main.cell": """cell Notes {
         memory { notes: Map<Int, String> [persistent] }
         on add(text: String) [POST "/notes", public] { notes.set(next_id(), text) }

@@ -20,7 +20,7 @@ from tests.support import forked
 from tests.support.commands import SOMA, call_soma, run_python
 from tests.support.programs import load_program
 
-MANIFEST = '[package]\nname = "shop"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "shop"\nentry = "main.cell"\n'
 STOCK = """cell Stock {
     memory { items: Map<Int, Int> [persistent] }
     on few() [GET "/few", public] { items.values |> filter(n => n < 5) |> take(5) }

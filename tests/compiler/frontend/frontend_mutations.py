@@ -9,7 +9,6 @@ from somac.frontend.base import limits
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.syntax.lexer import scan
 from somac.load import LoadResult, load_text
-from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT, TESTS
 
 ALPHABET = '{}()[]<>"\\/*+-=!|&.,:;%?_ \n\t\0\ufeff09azAZé漢\u2028'
@@ -93,12 +92,7 @@ def _mutate_tokens(text: str, rng: random.Random) -> str:
 
 def assert_only_diagnostics(text: str) -> LoadResult:
     """Assert that loading yields a program, or renderable errors located inside their files."""
-    _assert_loads(text, LATEST)
-    return _assert_loads(text, None)
-
-
-def _assert_loads(text: str, edition: str | None) -> LoadResult:
-    loaded = load_text(text, "fuzz.cell", edition=edition)
+    loaded = load_text(text, "fuzz.cell")
     assert (loaded.program is None) == bool(loaded.diagnostics)
     assert len(loaded.diagnostics) <= limits.DIAGNOSTICS
     for diagnostic in loaded.diagnostics:

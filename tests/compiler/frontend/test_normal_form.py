@@ -22,7 +22,7 @@ def value_in(cell):
     return next(node.value for node in walk(cell) if isinstance(node, n.Let))
 
 
-def loaded(code, edition="2028"):
+def loaded(code):
     return load_text(PROGRAM % code, edition=edition).program
 
 

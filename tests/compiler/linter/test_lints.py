@@ -143,7 +143,7 @@ def test_empty_handler() -> None:
 
 
 def test_json_has_the_keys_of_the_reference() -> None:
-    program = load_text("cell A { on f() { } }", edition=LATEST).program
+    program = load_text("cell A { on f() { } }").program
     assert program is not None
     (row,) = json.loads(json_report(lint(program)))["lints"]
     assert list(row) == ["line", "message", "rule", "severity", "suggestion"]
@@ -210,6 +210,6 @@ def test_lints_of_the_examples(name: str, lines: list[int]) -> None:
 def test_lint_and_check_agree_on_missing_values(body: str, unchecked: bool) -> None:
     text = "cell A { memory { s: %s } on f(k: String) { %s } }"
     typed, untyped = text % ("Map<String, Int>", body), text % ("Map", body)
-    codes = {found.code for found in check(load_text(typed, edition=LATEST).program, Manifest())}
+    codes = {found.code for found in check(load_text(typed).program, Manifest())}
     assert bool(codes & {"A370", "A371"}) == unchecked
     assert rules(typed) == rules(untyped) == [("unchecked_get", 1)] * unchecked

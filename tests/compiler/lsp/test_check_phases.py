@@ -49,7 +49,7 @@ class Session:
     """A server with one document. `published` has each version with its codes and lines."""
 
     def __init__(self, folder, name):
-        (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "shop"\n')
         self.uri = (folder / name).as_uri()
         self.document = lsp.TextDocumentIdentifier(self.uri)
         self.published = []

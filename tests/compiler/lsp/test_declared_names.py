@@ -29,7 +29,7 @@ cell Desk {
 
 @pytest.fixture
 def document(tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     opened = Document(str(tmp_path / "main.cell"), TEXT)
     opened.take(analyze_document(opened.path, TEXT, {}))
     return opened

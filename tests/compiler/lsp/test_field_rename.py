@@ -48,7 +48,7 @@ def before(text):
 
 
 def renamed(folder, files, start="main", new="subject"):
-    (folder / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "a"\n')
     for name, text in files.items():
         (folder / f"{name}.cell").write_text(before(text))
     path, offset = str(folder / f"{start}.cell"), len(before(files[start].partition("@")[0]))
@@ -102,7 +102,7 @@ def test_a_qualified_slot_completes_to_its_operations(tmp_path):
 
 def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
     (tmp_path / "types.cell").write_text(before(TYPES))
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     document = Document(str(tmp_path / "main.cell"), before(MAIN) + "cell B { on f() { Desk.")
     document.take(analyze_document(document.path, before(MAIN), {}))
     words = [one.word for one in complete_at(document, len(document.text))]
@@ -121,7 +121,7 @@ def test_a_form_completes_to_its_fields(tmp_path, path, expected):
     (tmp_path / "types.cell").write_text(before(TYPES))
     typed = f"cell B {{ on f(form: Form<Draft>) {{ {path}"
     document = Document(str(tmp_path / "main.cell"), before(MAIN) + typed)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     document.take(analyze_document(document.path, before(MAIN), {}))
     assert [each.word for each in complete_at(document, len(document.text))] == expected.split()
 

@@ -13,7 +13,7 @@ from somac.lsp.parse_cache import ParseCache
 from tests.support.paths import TESTS
 
 FILES = {
-    "soma.toml": '[package]\nname = "shop"\nentry = "main.cell"\nedition = "2028"\n',
+    "soma.toml": '[package]\nname = "shop"\nentry = "main.cell"\n',
     "main.cell": 'use "prices.cell"\nuse "stock.cell"\ncell Main { on f() { Prices.of(1) } }\n',
     "prices.cell": "cell Prices { on of(n: Int) -> Int { n * 2 } }\n",
     "stock.cell": "cell Stock { on left() -> Int { 3 } }\n",

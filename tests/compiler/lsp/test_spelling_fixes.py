@@ -31,7 +31,7 @@ cell Shop {
     ],
 )
 def test_the_fix_restores_the_program(tmp_path, right, wrong):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     text = PROGRAM.replace(right, wrong)
     fixes = quick_fixes(analyze_document(str(tmp_path / "shop.cell"), text, {}))
     assert {apply_edits(text, fix.edits) for fix, _ in fixes} == {PROGRAM}

@@ -10,7 +10,7 @@ from somac.load import load
 from somac.manifest import load_manifest
 from tests.support.commands import call_soma, soma_output
 
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "app"\nentry = "main.cell"\n'
 
 
 class Project:

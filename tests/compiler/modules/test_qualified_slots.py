@@ -233,7 +233,7 @@ def test_a_top_level_shard_names_one_of_two_slots(project):
 
 def test_first_login_takes_a_qualified_slot():
     text = "cell A { memory { users: Map<String, Int> } on f(c: Caller) [first_login(%s)] { 1 } }"
-    programs = (load_text(text % name, edition="2028").program for name in ("users", "A.users"))
+    programs = (load_text(text % name).program for name in ("users", "A.users"))
     bare, qualified = (program.handlers["f"][0][1].body for program in programs)
     assert bare == qualified
 

@@ -37,7 +37,7 @@ def negative_counts_trusted(monkeypatch):
 
 
 def program_of(text):
-    return load_text(text, edition="2028").program
+    return load_text(text).program
 
 
 def spec_of(text):
@@ -77,7 +77,7 @@ def test_the_length_of_a_list_slot_is_counted():
 
 
 def test_the_chunks_of_a_file_are_not_counted(tmp_path, capsys):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "drive"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "drive"\n')
     (tmp_path / "app.cell").write_text("""cell Drive {
         memory { files: Map<String, File> [persistent] }
         on upload(file: File) [PUT "/f", max_body("1GiB"), bounded] { files.set("a", file) }
@@ -101,7 +101,7 @@ def test_a_false_bound_fails_a_test_app():
 
 @pytest.mark.usefixtures("negative_counts_trusted")
 def test_a_false_bound_fails_soma_test(tmp_path, capsys):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "tree"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "tree"\n')
     (tmp_path / "app.cell").write_text(PROGRAM)
     assert run_command(["test", str(tmp_path / "app.cell")]) == 1
     assert MESSAGE in "".join(capsys.readouterr())

@@ -17,11 +17,10 @@ from somac.verify import verify
 from somac.verify.results.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine, std
 from somart.core.base import limits
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_program, load_program
 
 
-def program(handlers, edition=LATEST, properties=""):
+def program(handlers, properties=""):
     text = f"""cell type Level {{ variants {{ Low, High }} }} cell type Place {{ zip: String }}
 cell type Row {{ id: Int [ge(0)], code: String, due: Int?, level: Level, paid: Bool,
     place: Place? }} cell A {{
@@ -44,7 +43,7 @@ def started(*args, engine=None):
     return app
 
 
-def result(body, edition=LATEST, helpers=""):
+def result(body, helpers=""):
     with started(f"on f() {{ {body} }} {helpers}", edition) as app:
         return app.call("A", "f")
 
@@ -263,7 +262,7 @@ def test_a_cursor_before_a_fixed_key_component_is_bounded(condition, holds, back
 def test_a_setting_bounds_a_cost_as_a_parameter_does(declared, body, verdict):
     text = f"""setting MOST: {declared}
     cell A {{ memory {{ s: Map<String, Int> [persistent] }} on f(n: Int [ge(0)]) {{ {body} }} }}"""
-    [found] = cost_verdicts(load_text(text, "app.cell", edition="2028").program)
+    [found] = cost_verdicts(load_text(text, "app.cell").program)
     assert verdict in str(found.cost)
 
 
@@ -309,7 +308,7 @@ def test_a_bound_rests_only_on_what_was_validated(body, valid, invalid):
             let row = s[n] ?? fail(404, "missing")
             {body} }} }}"""
     for part, expected in ((valid, []), (invalid, ["W471"])):
-        loaded = load_text(text.replace("X", part), "app.cell", edition=LATEST).program
+        loaded = load_text(text.replace("X", part), "app.cell").program
         reported = [x.code for x in check(loaded, Manifest())]
         assert [x for x in reported if x[0] == "E" or x == "W471"] == expected
 

@@ -89,7 +89,7 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
     memory { orders: Map<String, Map> [indexed(customer), indexed(due)] }
     on f(c: String, n: Int) { orders.values |> filter(o => o.customer == c && o.total > n) }
 }"""
-    loaded = load_text(text, "app.cell", edition=LATEST)
+    loaded = load_text(text, "app.cell")
     assert loaded.program is not None
     assert [plan.index for plan in plans(loaded.program)] == [("customer",)]
     assert plans_text(loaded.program, 2).splitlines()[:3] == [
@@ -131,7 +131,7 @@ def lines_of(query: str, scale: str = "consistency: eventual", properties: str =
     scale {{ replicas: 3, shard: orders, {scale} }}
     on f() {{ {query} }}
 }}"""
-    (plan,) = plans(load_text(text, "app.cell", edition=LATEST).program)
+    (plan,) = plans(load_text(text, "app.cell").program)
     return plan.brief
 
 

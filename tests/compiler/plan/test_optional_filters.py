@@ -10,7 +10,6 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan import program_plans
 from somac.plan.program_plans import ProgramPlans, plans_of
-from somart.core.base.editions import LATEST
 
 FILTERS = {
     "code: String?": "code == () || r.code == code",
@@ -54,7 +53,7 @@ cell A {{
 
 
 def outcome(text):
-    program = load_text(text, "app.cell", edition=LATEST).program
+    program = load_text(text, "app.cell").program
     diagnostics = [(d.code, d.message, d.span.start) for d in check(program, Manifest())]
     return diagnostics, plans_of(program).layout(*program.slots["rows"]).indexes
 

@@ -32,7 +32,7 @@ REASONS = {
 
 
 def program(body):
-    return load_text(PROGRAM.replace("BODY", body), "app.cell", edition="2028").program
+    return load_text(PROGRAM.replace("BODY", body), "app.cell").program
 
 
 @pytest.mark.parametrize("body", ["rows[_next(sha256(k))]", 'sealed["{_next(k)}:1"]', "rows.len"])

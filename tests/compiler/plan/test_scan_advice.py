@@ -58,7 +58,7 @@ FOLLOWED = [
 
 
 def loaded(query):
-    return load_text(PROGRAM.replace("QUERY", query), "app.cell", edition="2028").program
+    return load_text(PROGRAM.replace("QUERY", query), "app.cell").program
 
 
 def diagnostics(query, *codes):

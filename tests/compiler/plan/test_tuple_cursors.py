@@ -18,7 +18,7 @@ ASCENDING["Level"] = [Variant("Level", "Low"), Variant("Level", "High")]
 
 
 def started(source):
-    return App(compile_text(source, edition="2028"), StandaloneEngine())
+    return App(compile_text(source), StandaloneEngine())
 
 
 @pytest.mark.slow

@@ -86,10 +86,10 @@ def read_probes(name: str) -> tuple[str, list[Probe]]:
     ]
 
 
-def run_probes(declarations: str, probes: Iterable[Probe], edition: str | None = "2028") -> Report:
+def run_probes(declarations: str, probes: Iterable[Probe]) -> Report:
     """Compare the calls of probes with the model. `declarations` end inside the cell."""
     named = {f"probe{number}": probe for number, probe in enumerate(probes)}
-    program = _accepted(declarations, named, edition)
+    program = _accepted(declarations, named)
     context, report = ProgramModel(program, Manifest()).context, Report()
     node, oracle = RealNode(program), _Oracle(context.tables.by_name)
     node.start()
@@ -99,14 +99,14 @@ def run_probes(declarations: str, probes: Iterable[Probe], edition: str | None =
     return report
 
 
-def _accepted(declarations: str, probes: dict[str, Probe], edition: str | None):
+def _accepted(declarations: str, probes: dict[str, Probe]):
     """Return the program of the probes, after removing the generated ones that have errors."""
     first_line = declarations.count("\n") + 2
     while True:
         handlers = [f"on {name}({x.params}) {{ {x.body} }}" for name, x in probes.items()]
         # The prover translates only a program that has a rule.
         source = "\n".join([declarations, *handlers, 'rule "r" true }'])
-        loaded = load_text(source, edition=edition)
+        loaded = load_text(source)
         problems = [
             *loaded.diagnostics,
             *(check(loaded.program, Manifest()) if loaded.program else ()),

@@ -27,7 +27,6 @@ class Generated(NamedTuple):
     """A program. It is `eventful` if only a search can try its batches, replicas or timeouts."""
 
     text: str
-    edition: str | None
     eventful: bool
 
 
@@ -115,13 +114,12 @@ class _Writer:
             declared += (one for name in sorted(self._features) for one in _FEATURES[name])
             names = [one.partition(":")[0] for one in declared]
             parts.append(f"on h{at}({', '.join(declared)}) {self._body(names)}")
-        edition = "2027" if rng.random() < 0.3 else None
         parts += self._job_handlers() if "jobs" in self._features else ()
         parts += self._sweep() if "records" in self._features else ()
         if self._memory_rng.random() < 0.15 and not any("scale {" in part for part in parts):
             parts.append('rule "kept" [enforced] (p.get(_id) ?? 0) <= 1')
         lines = "".join(f"    {part}\n" for part in parts if part)
-        return Generated(f"cell Random {{\n{_without_unused(lines)}}}\n", edition, self._eventful)
+        return Generated(f"cell Random {{\n{_without_unused(lines)}}}\n", self._eventful)
 
     def _job_handlers(self) -> list[str]:
         """Return a handler that enqueues a job of either kind, and the callbacks."""

@@ -106,4 +106,4 @@ def verdicts_on(program, manifest=None):
 
 
 def finding_on(source):
-    return verdicts_on(load_text(source, edition="2028").program)["r"]
+    return verdicts_on(load_text(source).program)["r"]

@@ -15,7 +15,6 @@ from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
-from somac.check.passes import trap_errors
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
 from somac.frontend.syntax.printer import param_text
@@ -36,7 +35,6 @@ from somac.prove.symbolic.functions import is_time, rank
 from somac.prove.symbolic.keys import tuple_of
 from somac.prove.symbolic.steps import Step
 from somac.verify.data_rules import as_handlers
-from somart.core.base.editions import LATEST
 from somart.core.values import Variant
 from somart.core.values.dates import parse_datetime
 from somart.core.values.tuple_keys import decode_key
@@ -66,23 +64,16 @@ class Trial(NamedTuple):
     broken: int
 
 
-def run_trial(seed: int, legacy: bool = False, theme: str = "") -> Trial:
-    """Check that the formulas admit a random run, and that nothing breaks a proved rule.
-
-    A program has the latest edition if that accepts it. With `legacy`, and for one seed in seven,
-    an untyped program has an older one. Most `legacy` programs are untyped.
-    """
-    is_typed = bool(theme) or seed % 7 in (TYPED[:2] if legacy else TYPED)
+def run_trial(seed: int, theme: str = "") -> Trial:
+    """Check that the formulas admit a random run, and that nothing breaks a proved rule."""
+    is_typed = bool(theme) or seed % 7 in TYPED
     if seed % 7 == TYPED[-1] and not theme:
         theme = random.Random(seed).choice(list(SEPARATE_THEMES))
     generated = generate_typed_program(seed, theme) if is_typed else generate_program(seed)
     effort = EFFORTS[seed % len(EFFORTS)]
     if is_typed:  # The other programs test the search for lemmas, at a fraction of the cost.
         effort = Effort.FEW_LEMMAS if seed % 50 == 0 else Effort.CHEAP_FACTS
-    loaded = load_text(generated.text, edition=generated.edition)
-    if not (is_typed or legacy) and seed % 7:
-        latest = load_text(generated.text, edition=LATEST)
-        loaded = loaded if trap_errors(latest.program, Manifest()) else latest
+    loaded = load_text(generated.text)
     assert loaded.program is not None, (generated.text, loaded.diagnostics)
     model = ProgramModel(loaded.program, Manifest())
     verdicts = Verdicts(model, lambda: _solver(seed // 100), effort)

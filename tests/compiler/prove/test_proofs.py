@@ -15,7 +15,6 @@ from somac.prove.invariants import induction
 from somac.prove.symbolic import assumptions
 from somac.verify.data_rules import with_rules
 from somac.verify.logic.model_cache import ModelCache
-from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 from tests.support.programs import load_program
 
@@ -24,11 +23,11 @@ SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persist
 POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 
 
-def program_of(body, edition=LATEST, before=""):
+def program_of(body, before=""):
     return load_program(f"{before} cell C {{ {body} }}", edition=edition)
 
 
-def proof_of(body, edition=LATEST, before=""):
+def proof_of(body, before=""):
     return prove(program_of(body, edition, before), Manifest())["r"]
 
 

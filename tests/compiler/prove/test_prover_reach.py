@@ -298,7 +298,7 @@ PAIRS = {
 
 
 def obstacles_of(body):
-    loaded = load_text(PROGRAM % body, edition="2028")
+    loaded = load_text(PROGRAM % body)
     assert loaded.program is not None, loaded.diagnostics
     diagnostics = check(loaded.program, Manifest())
     assert [one.message for one in diagnostics if one.severity is Severity.ERROR] == []

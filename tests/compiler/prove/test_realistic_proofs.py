@@ -15,7 +15,6 @@ from somac.prove.invariants.induction import Induction
 from somac.prove.smt import workers
 from somac.prove.smt.solver import Solver, SolverError
 from somac.verify.logic.model_cache import ModelCache
-from somart.core.base.editions import LATEST
 from tests.compiler.prove.real_node import RealNode
 from tests.support.paths import ROOT
 from tests.support.programs import load_program
@@ -183,7 +182,7 @@ def test_a_field_that_a_conversion_fills_with_null_overrides_in_a_spread(field, 
     body = """on f(row: Row) { _g(row) }
         on _g(wide: Wide) { let both = { x: 1, ...wide }  n.set("k", both.x ?? -1) }"""
     text = f"cell type Wide {{ ...Row, {field}: Int? }}" + PROGRAM % (POSITIVE + body)
-    assert prove(load_text(text, edition="2028").program, Manifest())["r"].proved == holds
+    assert prove(load_text(text).program, Manifest())["r"].proved == holds
 
 
 def test_the_cache_covers_what_a_start_hook_reads():
@@ -313,5 +312,5 @@ def test_an_enforced_rule_gets_the_full_search_for_lemmas():
             spreads.set(id, (spreads[id] ?? 0) + band.high - band.low)
         }
     }"""
-    program = load_text(source, "rates.cell", edition=LATEST).program
+    program = load_text(source, "rates.cell").program
     assert ProgramProofs(program, Manifest(), None).prove(required=())["r"].proved

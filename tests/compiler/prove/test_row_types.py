@@ -23,7 +23,7 @@ HANDLERS = (
 def model_of(*code):
     slots = "rows: Map<String, Map> [persistent]  copies: Map<String, Any> [persistent]"
     source = "\n".join((f"cell C {{ memory {{ {slots} }}", *code, "}"))
-    return ProgramModel(load_text(source, "c.cell", edition="2028").program, Manifest())
+    return ProgramModel(load_text(source, "c.cell").program, Manifest())
 
 
 @pytest.mark.parametrize("handlers", list(permutations(HANDLERS)))

@@ -31,5 +31,5 @@ PROGRAM = """cell Teams [user] {
 @pytest.mark.slow
 @pytest.mark.parametrize(("checked", "is_proved"), [("org", True), ("org + 1", False)])
 def test_its_check_counts_in_a_proof(checked, is_proved):
-    program = load_text(PROGRAM.replace("CHECKED", checked), edition="2028").program
+    program = load_text(PROGRAM.replace("CHECKED", checked)).program
     assert (prove(program, Manifest())["owner"].obstacle is None) == is_proved

@@ -94,7 +94,7 @@ RELATIONS = {
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_price_times_a_count(price, change):
     program = load_text(
-        CART.replace("PRICE", price).replace("CHANGE", change), edition="2028"
+        CART.replace("PRICE", price).replace("CHANGE", change)
     ).program
     assert verdicts_on(program)["r"].verdict == ("proved" if CHANGES[change] else "violated")
 
@@ -102,7 +102,7 @@ def test_a_price_times_a_count(price, change):
 @pytest.mark.parametrize("name", RELATIONS)
 def test_a_relation(name):
     guard, more, verdict = RELATIONS[name]
-    program = load_text(HOLDS.replace("GUARD", guard).replace("MORE", more), edition="2028").program
+    program = load_text(HOLDS.replace("GUARD", guard).replace("MORE", more)).program
     finding = verdicts_on(program)["r"]
     assert finding.verdict == verdict
     if verdict == "proved":  # A node validates stored data against it.

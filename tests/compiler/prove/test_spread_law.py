@@ -31,7 +31,7 @@ SOURCES = [
 @pytest.mark.parametrize("source", SOURCES)
 @pytest.mark.parametrize("field", ["x: Int?", "x: Int = 2", "x: Int = -2", "y: Int?"])
 def test_the_verdict_agrees_with_a_call(field, source):
-    program, row = load_text(PROGRAM % (field, source), edition="2028").program, {"id": 1}
+    program, row = load_text(PROGRAM % (field, source)).program, {"id": 1}
     spec = compile_program(program)
     with App(spec, StandaloneEngine()) as app:
         holds = app.call("A", "f", [row, {"head": row, "rows": [row]}]) >= 0

@@ -172,7 +172,7 @@ def no_later_stages(monkeypatch):
 
 
 def proof_of(changes, lists_lemmas=False):
-    program = load_text(PROGRAM % (PLAIN | changes), edition="2028").program
+    program = load_text(PROGRAM % (PLAIN | changes)).program
     assert not [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
     proofs = ProgramProofs(program, Manifest(), None)
     return proofs.prove(required=(), lists_lemmas=lists_lemmas)["r"]

@@ -139,7 +139,7 @@ PAIRS = {
 
 
 def program_of(body, text):
-    loaded = load_text(PROGRAM % body.replace("§", text), edition="2028")
+    loaded = load_text(PROGRAM % body.replace("§", text))
     assert loaded.program is not None, loaded.diagnostics
     found = check(loaded.program, Manifest())
     assert [one.message for one in found if one.severity is Severity.ERROR] == []
@@ -158,7 +158,7 @@ def test_only_the_correct_program_is_proved_and_the_search_breaks_the_other(name
 
 
 def test_a_counterexample_is_replayed_with_wire_names(tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (source := tmp_path / "app.cell").write_text(PROGRAM % PAIRS["an enum"][0].replace("§", "-1"))
     assert broken_after(source, "r", ['C.f("a", "done")'])
     assert not broken_after(source, "r", ['C.f("a", "open")'])

@@ -68,7 +68,7 @@ def test_no_reachable_condition_is_proved_impossible_and_the_search_reaches_each
         f'on h{at}({params}) [POST "/{at}", user] {{ if ({condition}) {{ s{at}.set("hit", 1) }} }}'
         for at, (params, condition) in enumerate(REACHABLE)
     )
-    loaded = load_text(PROGRAM.replace("HANDLERS", "\n".join(handlers)), "app.cell", edition="2028")
+    loaded = load_text(PROGRAM.replace("HANDLERS", "\n".join(handlers)), "app.cell")
     assert loaded.program, [one.message for one in loaded.diagnostics]
     program, manifest = loaded.program, Manifest()
     assert not [one.message for one in check(program, manifest) if one.severity is Severity.ERROR]

@@ -1,4 +1,4 @@
-"""Generates programs of edition 2028 with typed rows, tuple keys, rounding and rules about changes.
+"""Generates programs with typed rows, tuple keys, rounding and rules about changes.
 
 Each combines the handlers and rules of one or two themes. `«a¦b»` stands for either text, and most
 choices make the difference between a true and a false rule.
@@ -270,7 +270,7 @@ def generate_typed_program(seed: int, only: str = "") -> Generated:
     text, choices = "\n    ".join(parts), 1
     while choices:
         text, choices = _CHOICE.subn(lambda found: rng.choice(found[1].split("¦")), text)
-    return Generated(f"{_TYPES}cell Random {{\n    {text}\n}}\n", "2028", bool(only))
+    return Generated(f"{_TYPES}cell Random {{\n    {text}\n}}\n", bool(only))
 
 
 def _lines(text: str) -> list[str]:

@@ -1,6 +1,6 @@
 """Writes the projects that Python's tools are tried on."""
 
-MANIFEST = '[package]\nname = "shop"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "shop"\nentry = "main.cell"\n'
 
 
 def write_project(folder, files):

@@ -7,14 +7,13 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.checks.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.support.programs import compile_program, load_program
 
 
-def run(text: str, name: str, *args: object, edition: str | None = LATEST) -> object:
+def run(text: str, name: str, *args: object) -> object:
     """Return the result of a handler of cell A, or its error message."""
-    spec = compile_program(load_program(text, edition=edition))
+    spec = compile_program(load_program(text))
     with App(spec, StandaloneEngine(None)) as app:
         try:
             return app.call("A", name, list(args))
@@ -22,9 +21,9 @@ def run(text: str, name: str, *args: object, edition: str | None = LATEST) -> ob
             return f"error: {error}"
 
 
-def errors(text: str, edition: str | None = LATEST) -> list[str]:
+def errors(text: str) -> list[str]:
     """The errors of `check`, with their codes."""
-    found = check(load_program(text, edition=edition), Manifest())
+    found = check(load_program(text), Manifest())
     return [f"{d.code} {d.message}" for d in found if d.code.startswith("E")]
 
 
@@ -33,9 +32,9 @@ def advice(text: str) -> list[str]:
     return [d.code for d in check(load_program(text), Manifest()) if d.code.startswith("A")]
 
 
-def about_termination(text: str, edition: str | None = LATEST) -> list[str]:
+def about_termination(text: str) -> list[str]:
     """Return the termination results of `verify`, even for cells without a state machine."""
-    program = load_program(text, edition=edition)
+    program = load_program(text)
     endings = TerminationChecker(program)
     return [c.message for cell in program.live for c in endings.checks(cell)]
 

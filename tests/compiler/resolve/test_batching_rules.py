@@ -6,7 +6,6 @@ from somac.frontend import nodes as n
 from somac.frontend.catalogue.builtins import BUILTINS, Effect
 from somac.load import load_text
 from somac.resolve.batched_reads import batched_reads
-from somart.core.base.editions import LATEST
 
 PROGRAM = """cell A {
     memory {
@@ -24,7 +23,7 @@ PROGRAM = """cell A {
 
 def analysed(text):
     reads = batched_reads(
-        load_text(PROGRAM.replace("BODY", text), "a.cell", edition=LATEST).program
+        load_text(PROGRAM.replace("BODY", text), "a.cell").program
     )
     body = next(one for one in reads.graph.bodies if one.name == "main")
     return reads, body, reads.resolution.nodes(body)

@@ -27,7 +27,7 @@ test "owner" {
 def imported(tmp_path):
     def load(source):
         (tmp_path / "part.cell").write_text(source)
-        return load_text('use "part.cell"', str(tmp_path / "app.cell"), edition="2028").program
+        return load_text('use "part.cell"', str(tmp_path / "app.cell")).program
 
     return load
 
@@ -46,7 +46,7 @@ def test_it_may_return_a_wider_record_and_is_documented(annotation, imported):
 
 @pytest.mark.parametrize("annotation", ['GET "/owner"', "public"])
 def test_its_user_is_optional_although_a_test_calls_it(annotation, imported):
-    in_main = errors(load_text(NOTES % annotation, edition="2028").program)
+    in_main = errors(load_text(NOTES % annotation).program)
     assert errors(imported(NOTES % annotation)) == in_main != []
 
 

@@ -10,7 +10,7 @@ from somac.resolve.data_flow.state_exits import jobs_by_state
 def test_each_job_is_resolved_once_for_all_states(monkeypatch):
     flows = (f"workflow w{at}(id: Int) {{ step a{at}: act() }}" for at in range(3))
     source = f"cell A {{ {' '.join(flows)} on act() {{ 1 }} }}"
-    program, resolved, original = load_text(source, edition="2028").program, [], jobs._job_call
+    program, resolved, original = load_text(source).program, [], jobs._job_call
     monkeypatch.setattr(jobs, "_job_call", lambda *args: resolved.append(args) or original(*args))
     [cell] = program.live
     awaited = [jobs_by_state(program, cell, machine) for machine in sections(cell, n.Machine)]

@@ -6,14 +6,13 @@ from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from tests.support.programs import compile_program
 
 
 def value(cell):
     """Check a cell and return the result of its `run` handler."""
-    program = load_text(f"cell A {{ {cell} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {cell} }}").program
     assert not [found for found in check(program, Manifest()) if found.code.startswith("E")]
     compiled = compile_program(program)
     with App(compiled, StandaloneEngine(None)) as app:

@@ -173,7 +173,7 @@ def typed(sample):
     return f"s_{sample}()" if declared else values[0]
 
 
-def program(handlers=(), tests=(), edition="2028"):
+def program(handlers=(), tests=()):
     """Load a program with these lines in its cell, and these test blocks after it."""
     samples = [
         f"on s_{name}() -> {declared} {{ {values[0]} }}"
@@ -192,13 +192,12 @@ def program(handlers=(), tests=(), edition="2028"):
         *handlers,
         "}",
         *tests,
+        "cell Runs { workflow review(id: String) { step resting: sleep 1d } }",
     ]
-    if edition == "2028":
-        lines.append("cell Runs { workflow review(id: String) { step resting: sleep 1d } }")
-    return load_program("\n".join(lines), edition=edition)
+    return load_program("\n".join(lines))
 
 
-def reported(trials, edition="2028"):
+def reported(trials):
     """Return the trials that the type checker reports, each with whether that is an error."""
     calls = {template.call(typed(sample)): (template, sample) for template, sample in trials}
     bodies = {}
@@ -211,7 +210,7 @@ def reported(trials, edition="2028"):
             tests.append(f'test "t{number}" {block}')
         else:
             handlers.append(f"on c{number}() {block}")
-    types = infer(program(handlers, tests, edition))
+    types = infer(program(handlers, tests))
     warnings = [(trap.node.span, False) for trap in types.traps if trap.message]
     mismatches = [(mismatch.span, mismatch.kind != "A448") for mismatch in types.mismatches]
     lines = types.declarations.program.sources[0].text.splitlines()

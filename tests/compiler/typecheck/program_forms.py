@@ -1,4 +1,4 @@
-"""Generates handlers of edition 2028 from a grammar of typed expression forms."""
+"""Generates handlers from a grammar of typed expression forms."""
 
 import re
 

@@ -14,7 +14,7 @@ const MAX = 3
 cell A { on run(last4: String) { %s } on _same(pay: Pay) { pay } }"""
 
 
-def codes(text, edition="2028"):
+def codes(text):
     return [diagnostic.code for diagnostic in check(load_program(text, edition), Manifest())]
 
 

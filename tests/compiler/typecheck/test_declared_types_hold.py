@@ -37,7 +37,7 @@ cell B { on paid(d: Decimal) { owed.set("b", d / 4) } }
 """
 
 
-def result(body, edition="2028", head="()", args=()):
+def result(body, head="()", args=()):
     text = PROGRAM % (head, body)
     assert [error.message for error in rejections(text, edition)] == []
     with running(text, edition) as app:
@@ -264,7 +264,7 @@ def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
 
 def test_generated_python_shows_the_types():
     texts = {
-        one.filename: one.text for one in generate(load_program(USERS, "2028"), Manifest()).modules
+        one.filename: one.text for one in generate(load_program(USERS), Manifest()).modules
     }
     assert list(texts) == ["types.py", "_users_base.py", "users.py", "program.py"]
     assert "class User(TypedDict):" in texts["types.py"]

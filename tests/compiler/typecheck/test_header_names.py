@@ -34,6 +34,6 @@ test "header names" {
 
 @pytest.mark.slow
 def test_headers_are_found_in_any_case(tmp_path):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text(PROGRAM)
     assert run_command(["test", str(tmp_path / "app.cell")]) == 0

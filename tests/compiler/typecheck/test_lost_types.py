@@ -145,7 +145,7 @@ def test_a_position_in_a_record_is_reported(body):
 def test_soma_fix_reads_the_field_of_a_pair(tmp_path):
     main = tmp_path / "app.cell"
     main.write_text('cell A { on run() { enumerate(["a", "b"]) |> map(p => "{p[0]}" + p[-1]) } }')
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     assert run_command(["fix", str(main)]) == 0
     assert running(main.read_text()).call("A", "run", []) == ["0a", "1b"]
 
@@ -537,7 +537,7 @@ def test_a_record_from_an_untyped_slot_is_followed_into_untyped_data():
         on store(lines: List<Line>) { cache.set("lines", lines) }
         on sorted(text: String) { sort_by(from_json(text) ?? cache["lines"], "sku") }
     }"""
-    program = load_text(source, edition="2028").program
+    program = load_text(source).program
     assert "A467" in {diagnostic.code for diagnostic in check(program, Manifest())}
 
 
@@ -560,7 +560,7 @@ def test_a_patch_of_an_untyped_field_keeps_its_wire_name():
         on edit(old: Draft, change: Patch<Draft>) { to_json({ ...old, ...change, edits: 1 }) }
         on run() { edit({ extra_data: 1 }, { extra_data: 2 }) }
     }"""
-    program = load_text(source, edition="2028").program
+    program = load_text(source).program
     assert "A467" not in {diagnostic.code for diagnostic in check(program, Manifest())}
     with running(source) as app:
         assert app.Shop.run() == '{"extraData": 2, "edits": 1}'

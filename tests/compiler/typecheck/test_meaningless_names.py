@@ -305,7 +305,7 @@ def test_a_wire_name_among_the_choices_gets_an_index():
 
 @pytest.mark.parametrize("rule", ['"r" { total == sum(xs) }', '"r" [enforced] { len(xs) > 0 }'])
 def test_a_rule_in_braces_is_told_to_drop_them(rule):
-    (error,) = load_text(f"cell A {{ rule {rule} }}", edition="2028").diagnostics
+    (error,) = load_text(f"cell A {{ rule {rule} }}").diagnostics
     assert "takes no braces" in error.hint
 
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\n'
+MANIFEST = '[package]\nname = "app"\n'
 NUMBERS = "cell A { memory { ns: List<Int> } on run() { ns.append(3)  ns.append(4)\n%s } }"
 
 

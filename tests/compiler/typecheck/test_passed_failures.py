@@ -24,13 +24,13 @@ SHOP = """cell Shop {
 """
 
 
-def ordered(body, result="", edition="2028"):
+def ordered(body, result=""):
     """Return the responses to an order that is too large, to a count, and to a small order."""
     calls = [("POST", "/orders", {"n": 9}), ("GET", "/stored", None), ("POST", "/orders", {"n": 1})]
     return responses(SHOP % (result, body), calls, edition)
 
 
-def codes(body, result="", edition="2028"):
+def codes(body, result=""):
     return [d.code for d in check(load_program(SHOP % (result, body), edition), Manifest())]
 
 
@@ -146,7 +146,7 @@ def test_an_emitter_commits_after_its_receiver_has_left_early():
     source = SHOP % ("", "emit placed(n)  n") + receiver
     placed, stored = responses(source, [("POST", "/orders", {"n": 9}), ("GET", "/stored", None)])
     assert (placed.status_code, stored.json()) == (201, {"result": 1})
-    [warning] = check(load_program(source, "2028"), Manifest())
+    [warning] = check(load_program(source), Manifest())
     assert warning.code == "A456"
     assert "'Bonus.placed'" in warning.message
 
@@ -198,7 +198,7 @@ def test_a_workflow_may_test_a_result_after_a_step(use, is_lost):
 @pytest.fixture
 def main(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     return tmp_path / "main.cell"
 
 

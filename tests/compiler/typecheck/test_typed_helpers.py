@@ -29,7 +29,7 @@ def fixed(folder, text):
     """Return a program after `soma fix`, and the codes of its diagnostics."""
     main = folder / "app.cell"
     main.write_text(text)
-    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     assert run_command(["fix", str(main)]) == 0
     codes = [diagnostic.code for diagnostic in check(load(main).program, Manifest())]
     return main.read_text(), [code for code in codes if code != "A512"]  # a case uses some `let`s

@@ -5,7 +5,6 @@ import pytest
 from somac.frontend import nodes as n
 from somac.load import load
 from somac.typecheck import infer
-from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT
 from tests.support.programs import load_program
 
@@ -27,7 +26,7 @@ cell A {
 """
 
 
-def messages(body, result="", edition=LATEST):
+def messages(body, result=""):
     return [
         found.message
         for found in infer(load_program(PROGRAM % (result, body), edition=edition)).mismatches

@@ -41,7 +41,7 @@ def value(body):
 
 
 def problems(body, section=""):
-    result = load_text(PROGRAM % (section, body), edition="2028")
+    result = load_text(PROGRAM % (section, body))
     return [d.message for d in result.diagnostics or check(result.program, Manifest())]
 
 
@@ -134,4 +134,4 @@ def test_the_guard_of_a_cell_adds_to_those_of_its_handlers(own, access):
 
 @pytest.mark.parametrize("option", ["usr", "role", "user(ann)"])
 def test_a_mistyped_guard_is_an_error(option):
-    assert load_text(f"cell A [{option}] {{ }}", edition="2028").diagnostics[0].code == "E400"
+    assert load_text(f"cell A [{option}] {{ }}").diagnostics[0].code == "E400"

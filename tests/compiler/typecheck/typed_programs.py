@@ -16,7 +16,6 @@ from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.base.editions import LATEST
 from somart.core.executor.app import App
 from tests.support.paths import ROOT
 from tests.support.programs import compile_program, load_program
@@ -24,22 +23,22 @@ from tests.support.programs import compile_program, load_program
 LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 
-def rejections(text, edition=LATEST):
+def rejections(text):
     """Return the errors that `check` reports."""
     return [
-        d for d in check(load_program(text, edition), Manifest()) if d.severity is Severity.ERROR
+        d for d in check(load_program(text), Manifest()) if d.severity is Severity.ERROR
     ]
 
 
-def running(text, edition=LATEST):
+def running(text):
     """Return an app for the program, with empty memory."""
-    spec = compile_program(load_program(text, edition))
+    spec = compile_program(load_program(text))
     return App(spec, StandaloneEngine(None))
 
 
-def responses(text, requests, edition="2028"):
+def responses(text, requests):
     """Serve the program, and return its response to each `(method, path, JSON body)`."""
-    asgi = AsgiApp(compile_program(load_program(text, edition)))
+    asgi = AsgiApp(compile_program(load_program(text)))
 
     async def send_all():
         client = httpx.AsyncClient(transport=httpx.ASGITransport(asgi), base_url="http://localhost")

@@ -76,7 +76,6 @@ cell Seats {
 """
 TOML = """[package]
 name = "shop"
-edition = "2028"
 
 [verify]
 eventually = ["done"]

@@ -102,7 +102,7 @@ OF_THE_MODEL = {
 
 
 def findings_on(source, is_short=False):
-    program = load_text(source, "app.cell", edition="2028").program
+    program = load_text(source, "app.cell").program
     budget = SearchBudget(0.1, is_short=is_short)
     return with_verdicts(VerifyReport(), program, Manifest(), RunOptions(budget)).findings
 

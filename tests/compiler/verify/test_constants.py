@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from somac.frontend.program import handlers_of
 from somac.load import load_text
 from somac.verify.machines.constant_propagation import VALUES_MAX, ConstantPropagation
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import about, report_on
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
@@ -21,7 +20,7 @@ def program(*handlers: str, more: str = "") -> str:
 
 def known(text: str, name: str = "_go") -> dict[str, list[str]]:
     """Return the possible values of each handler parameter whose values are known."""
-    loaded = load_text(text, edition=LATEST)
+    loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
     constants = ConstantPropagation(loaded.program)

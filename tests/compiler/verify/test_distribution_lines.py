@@ -9,7 +9,6 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.checks.distribution import NOT_ENFORCED, distribution_block, plan_of
 from somac.verify.results.text_report import note_lines
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import CAPABILITIES, delivers
 from tests.compiler.verify.verify_programs import lines, machine, report_on
 
@@ -18,7 +17,7 @@ SLOTS = "memory { s: Map<String, Int> [persistent, consistent] l: Map<String, In
 
 def scaled(scale: str, slots: str = SLOTS, more: str = "") -> list[str]:
     """Return the report lines for a runtime that provides every guarantee."""
-    program = load_text(f"cell A {{ {slots} scale {{ {scale} }} {more} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {slots} scale {{ {scale} }} {more} }}").program
     assert program is not None
     block = distribution_block(program.cells[0], lambda name: True)
     assert block is not None
@@ -141,7 +140,7 @@ def test_tolerance_fails_for_unreplicated_data(scale: str, behind: str | None) -
 @pytest.mark.parametrize("replicas", [50, 5000])
 def test_quorum_arithmetic(replicas: int) -> None:
     program = load_text(
-        f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}", edition=LATEST
+        f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}"
     ).program
     assert program is not None
     plan = plan_of(program.cells[0])

@@ -71,7 +71,7 @@ cell Vault {
 
 def calls(text, seconds=SearchBudget.seconds):
     """Return the counterexample of the program's rule, which is empty if there is none."""
-    program = load_text(text, edition="2028").program
+    program = load_text(text).program
     [finding] = (
         x for x in explore(program, Manifest(), SearchBudget(seconds)).findings if x.prop == "r"
     )

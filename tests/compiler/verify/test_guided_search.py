@@ -9,7 +9,6 @@ from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 CLINIC = """cell Clinic {
     memory {
@@ -66,7 +65,7 @@ CLINIC = """cell Clinic {
 
 
 def first_finding(text, states=200):
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     return explore(program, Manifest(), SearchBudget(600, 0, states=states, depth=2)).findings[0]
 
 
@@ -91,7 +90,7 @@ def test_the_search_is_reproducible():
 
 
 def test_a_slice_has_only_the_handlers_that_can_influence_the_rule():
-    program = load_text(CLINIC, edition=LATEST).program
+    program = load_text(CLINIC).program
     [rule] = sections(program.cells[0], n.DataRule)
     found = Slicer(program).slice(rule)
     assert {name for _, name in found.writers} == {"bill", "credit", "dispute"}

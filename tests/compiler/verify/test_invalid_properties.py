@@ -9,7 +9,6 @@ from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.verify import verify
 from somac.verify.machines.properties import COMPARED_MAX
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import machine, manifest_of, report_on
 
 PROGRAM = machine("new -> paid paid -> settled")
@@ -78,7 +77,7 @@ def test_invalid_toml_is_one_error_with_its_location(tmp_path) -> None:
 
 
 def test_an_oversized_formula_reports_the_limit() -> None:
-    loaded = load_text(PROGRAM, edition=LATEST)
+    loaded = load_text(PROGRAM)
     assert loaded.program is not None
     toml = f'[verify]\nctl = {{ x = "{"!" * 10_001}new" }}'
     (found,) = verify([loaded.program], manifest_of(toml), lambda _: False).diagnostics

@@ -39,7 +39,6 @@ def judged(*handlers: str, transitions: str = ARROWS, toml: str = DEMANDS) -> Ve
     loaded = load_text(
         SHOP.format(transitions=transitions, handlers=" ".join(handlers)),
         "shop.cell",
-        edition=LATEST,
     )
     assert loaded.program is not None, loaded.diagnostics
     program, manifest = loaded.program, manifest_of(toml)
@@ -264,7 +263,7 @@ def test_a_timeout_with_typed_rows_is_proved_unless_a_type_can_reject_it(key, fa
     source = RESTOCKING.replace("KEY", key)
     for old, new in faults.items():
         source = source.replace(old, new)
-    program = load_text(source, "shop.cell", edition=LATEST).program
+    program = load_text(source, "shop.cell").program
     manifest = manifest_of('[verify]\neventually = ["expired"]')
     report = with_liveness(verify([program], manifest, delivers), program, manifest)
     assert (verdict_of(report.verdicts[-1]) == "proved") == (not faults)

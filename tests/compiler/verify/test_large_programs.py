@@ -21,7 +21,7 @@ from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
 
-MANIFEST = '[package]\nname = "shop"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "shop"\nentry = "main.cell"\n'
 ORGS = """cell type Entry { org: Int }
 cell type Seat { group: Int }
 cell Orgs {
@@ -317,7 +317,7 @@ def test_an_invariant_of_a_loop_is_checked_although_its_step_writes_no_table_of_
         memory { totals: Map<Int, Int> [persistent] }
         on add(n: Int) { let total = 0  while total < n { total += 2 }  totals.set(1, total) }
     }"""
-    model = ProgramModel(load_text(source, edition="2028").program, Manifest())
+    model = ProgramModel(load_text(source).program, Manifest())
     guesses = list(loop_facts(model.context.types, model.steps))
     induction = Induction(
         Solver(), model.lemmas(None).duties, guesses, model.context.tables.by_name

@@ -16,7 +16,6 @@ from somac.load import load_text
 from somac.verify import precomputed_models, verify
 from somac.verify.logic.model_cache import ModelCache
 from somac.verify.results.json_report import json_report
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.commands import SOMA
@@ -30,7 +29,7 @@ def cell(name: str, arrows: str = "a -> b b -> c a -> c") -> str:
 
 
 def report(text: str, memory: ModelCache) -> str:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return json_report(verify([program], manifest_of(TOML), delivers, memory))
 

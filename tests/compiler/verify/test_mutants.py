@@ -17,7 +17,6 @@ from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.machines.state_graph import MachineGraph
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.machine_mutants import EXAMPLES, NAMES, Arrows, mutants, original
 
 
@@ -139,7 +138,7 @@ def test_mutants_of_handlers_are_caught(name: str) -> None:
 
 def about(text: str) -> list[str]:
     """Return the single-node warnings, since replica results do not depend on handlers."""
-    program = load_text(re.sub(r"replicas: \d+", "replicas: 1", text), edition=LATEST).program
+    program = load_text(re.sub(r"replicas: \d+", "replicas: 1", text)).program
     assert program is not None
     report = verify([program], Manifest(), lambda _: False)
     return [c.message for c in report.checks if c.status != "pass"]

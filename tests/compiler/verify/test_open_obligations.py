@@ -8,7 +8,6 @@ from somac.explore.access_search import AccessResults
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.schedule import policy_verification
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.policy_verdicts import policy_verdicts
 
@@ -35,7 +34,7 @@ def office(body, notes="", more=""):
 
 
 def diagnostics_of(source):
-    loaded = load_text(source, "app.cell", edition=LATEST)
+    loaded = load_text(source, "app.cell")
     assert loaded.program, loaded.diagnostics
     return loaded.program, check(loaded.program, manifest_of(""))
 

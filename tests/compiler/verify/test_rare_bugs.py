@@ -20,7 +20,6 @@ from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_blocked_entities
 from somac.verify import verify
 from somac.verify.results.finding_messages import summarize_report
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 
 CASES = Path(__file__).parent / "elusive"
@@ -61,7 +60,7 @@ def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: P
 
 def test_a_rule_that_is_not_a_string_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[verify.rules]\nfew = 3\n')
-    program = load_text("cell Empty { }", edition=LATEST).program
+    program = load_text("cell Empty { }").program
     assert program is not None
     [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
     assert wrong.message == "soma.toml: the rule `few`: the expression must be a quoted string"
@@ -133,7 +132,7 @@ APPROVALS = """cell Approvals {
 @pytest.mark.parametrize(("key", "states"), [("by:", 3), ("by", 5)])
 def test_symmetry_permutes_ids_inside_keys_consistently(key: str, states: int) -> None:
     """ "`a` approved `a`" is symmetric to "`b` approved `b`", but not to "`b` approved `a`"."""
-    program = load_text(APPROVALS.replace("KEY", key), edition=LATEST).program
+    program = load_text(APPROVALS.replace("KEY", key)).program
     assert program is not None
     place = ProgramExplorer(program, Manifest())
     budget = SearchBudget(600, depth=1, is_deep=True)

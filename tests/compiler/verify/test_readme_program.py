@@ -26,7 +26,7 @@ PROGRAM = (
 @pytest.fixture
 def verified(tmp_path, capsys):
     def run(source, **options):
-        (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
         (tmp_path / "shop.cell").write_text(source)
         code = verify_files([str(tmp_path / "shop.cell")], Wanted(**options))
         return code, " ".join("".join(capsys.readouterr()).split())

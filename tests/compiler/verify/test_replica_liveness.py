@@ -19,7 +19,6 @@ from somac.verify.replicas import replica_liveness_model
 from somac.verify.replicas.replica_liveness_model import UnboundedMergeModel, product_of
 from somac.verify.replicas.replica_model import HistoryObserver, MergeSystem, ModelBounds
 from somac.verify.results.text_report import replica_lines
-from somart.core.base.editions import LATEST
 from somart.core.protocols import conflict_resolution
 from tests.compiler.verify.verify_programs import manifest_of
 
@@ -30,7 +29,7 @@ LEVELS = ("strong", "causal", "eventual")
 def lines_of(arrows: str, level: str, toml: str) -> list[str]:
     """Return the report for a machine on three replicas, assuming all runtime guarantees."""
     text = f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 3 consistency: {level} }} }}"
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     shown = replica_lines(verify([program], manifest_of(toml), lambda _: True))
     return [line.strip() for line in shown]

@@ -9,7 +9,6 @@ from somac.verify import verify
 from somac.verify.results.json_report import json_report
 from somac.verify.results.report import VerifyReport
 from somac.verify.results.text_report import replica_lines, summary_lines, text_report
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import lines, manifest_of, report_on
 
 TRADE = """\
@@ -27,7 +26,7 @@ MESSAGE = "holds on one node, fails on replicas (consistency: {})"
 
 
 def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER) -> VerifyReport:
-    program = load_text(TRADE.format(level=level, replicas=count), edition=LATEST).program
+    program = load_text(TRADE.format(level=level, replicas=count)).program
     assert program is not None
     return verify([program], manifest_of(toml), lambda _: delivered)
 

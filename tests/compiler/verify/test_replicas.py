@@ -30,7 +30,6 @@ from somart.cluster.eventual import replica_state
 from somart.cluster.raft import proposal
 from somart.cluster.raft import replicated_state as state
 from somart.cluster.replication import batch_inbox, version_vector
-from somart.core.base.editions import LATEST
 from somart.core.protocols import conflict_resolution, key_versions
 from tests.compiler.verify.verify_programs import manifest_of, report_on
 
@@ -56,7 +55,7 @@ TOML = '[verify]\nnever = ["lost"]\n[verify.after.executed]\nnever = ["cancelled
 
 
 def trade(level: str, count: int = 3, delivered: bool = False, toml: str = TOML) -> VerifyReport:
-    program = load_text(TRADE.format(level=level, replicas=count), edition=LATEST).program
+    program = load_text(TRADE.format(level=level, replicas=count)).program
     assert program is not None
     return verify([program], manifest_of(toml), lambda _: delivered)
 
@@ -329,7 +328,7 @@ def test_symmetry_reduction_on_the_first_replica_is_sound(arrows: list[str]) -> 
 def test_a_violation_visible_only_to_a_switching_client(level: str, survives: bool) -> None:
     """Reads may be stale under `eventual`, so this is a warning and the verdict is unchanged."""
     text = f"cell A {{ state m {{ a -> b }} scale {{ replicas: 2 consistency: {level} }} }}"
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     toml = manifest_of('[verify.after.b]\nnever = ["a"]\n')
     report = verify([program], toml, lambda _: True)

@@ -43,7 +43,7 @@ def short_searches(monkeypatch):
 
 
 def program_of(body, mark=""):
-    return load_text(PROGRAM.replace("MARK", mark) % body, edition="2028").program
+    return load_text(PROGRAM.replace("MARK", mark) % body).program
 
 
 def verdict_on(body, cache=None, mark=""):
@@ -185,6 +185,6 @@ def test_the_search_relates_times_to_each_other(time, condition):
 def test_the_bugs_of_the_gift_cards_are_found_among_all_rules(rule, right, wrong, monkeypatch):
     monkeypatch.undo()
     text = (ROOT / "bench/proofs/giftcards/main.cell").read_text()
-    program = load_text(text.replace(right, wrong), edition="2028").program
+    program = load_text(text.replace(right, wrong)).program
     findings = with_verdicts(VerifyReport(), program, Manifest()).findings
     assert [one.prop[:2] for one in findings if one.verdict == "violated"] == [rule]

@@ -50,7 +50,7 @@ def told(tmp_path: Path, text: str, budget: SearchBudget | None = None) -> list[
 @pytest.mark.slow
 @pytest.mark.parametrize("declared", ["Any", "Map", "String", "Bytes"])
 def test_a_bug_behind_a_typed_from_json_is_found(tmp_path: Path, declared: str) -> None:
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     text = """cell type Size { variants { Small = "s", Large = "l" } }
     cell type Item [camel_case] { box_size: Size, price: Decimal }
     cell Shop {
@@ -242,6 +242,6 @@ WALLETS = """cell Wallets [user] {
     ],
 )
 def test_a_rule_sees_the_rows_that_policies_hide(tmp_path: Path, rule: str, status: str) -> None:
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     [line] = told(tmp_path, WALLETS % rule, SearchBudget(seconds=0.02))
     assert line.startswith(status)

@@ -38,7 +38,7 @@ def small_budget(monkeypatch):
 
 
 def findings_on(source, toml="", cache=None, progress=None):
-    program, manifest = load_text(source, edition="2028").program, manifest_of(toml)
+    program, manifest = load_text(source).program, manifest_of(toml)
     report = verify([program], manifest, delivers)
     run = RunOptions(cache=cache, is_short=True, decides_liveness=True)
     return {x.prop: x for x in with_verdicts(report, program, manifest, run, progress).findings}
@@ -64,7 +64,7 @@ def test_what_the_budget_cuts_off_names_the_command_that_continues(tmp_path, mon
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.chdir(tmp_path)
     (tmp_path / "app.cell").write_text(SOURCE, "utf-8")
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n', "utf-8")
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n', "utf-8")
     assert run_command(["verify", "app.cell"]) == 0
     page = capsys.readouterr().out
     assert "r (inconclusive" in page

@@ -123,7 +123,7 @@ LEAVING = """cell Billing [user] {
 
 @pytest.mark.parametrize(("head", "parks"), [("rows(subs)", True), ("public", False)])
 def test_the_search_parks_a_run_as_a_node_does(head, parks, tmp_path, capsys):
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text(LEAVING.replace("HEAD", head))
     assert invoke(["verify", str(tmp_path / "app.cell"), "--thorough"]) == (0 if parks else 1)
     assert ("every bill has its seat (violated" in capsys.readouterr().out) != parks

@@ -54,7 +54,7 @@ def verified(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(amount, tests):
-        (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
         (tmp_path / "main.cell").write_text(SHOP % amount)
         (tmp_path / "tests").mkdir()
         (tmp_path / "tests/shop.cell").write_text(tests)

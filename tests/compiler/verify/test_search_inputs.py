@@ -130,7 +130,7 @@ def test_a_rule_is_tested_only_if_each_branch_that_influences_it_has_run(name, i
     condition = 'id == "b"' if is_reached else 'sha256(id) == "0"'
     handlers = f"{HELPERS}\n{BRANCHES[name]}".replace("CONDITION", condition)
     text = BANK.replace("HANDLERS", handlers).replace("RULE", "for n in cash { n >= 0 }")
-    sentence = finding(load_text(text, edition="2028").program).sentence
+    sentence = finding(load_text(text).program).sentence
     assert sentence.startswith("holds in " if is_reached else "no explored call completes")
 
 
@@ -152,7 +152,7 @@ def test_a_rule_is_tested_only_if_each_branch_that_influences_it_has_run(name, i
 def test_a_branch_without_influence_need_not_run(handlers):
     handlers = f"{HELPERS}\n{handlers}".replace("CONDITION", 'sha256(id) == "0"')
     text = BANK.replace("HANDLERS", handlers).replace("RULE", "for n in cash { n >= 0 }")
-    assert finding(load_text(text, edition="2028").program).sentence.startswith("holds in ")
+    assert finding(load_text(text).program).sentence.startswith("holds in ")
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,6 @@ from somac.verify.checks.composition import composition_blocks, protocol_blocks
 from somac.verify.checks.distribution import distribution_block
 from somac.verify.checks.termination import TerminationChecker
 from somac.verify.results.report import CheckResult
-from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 
 EXAMPLES = TESTS / "programs"
@@ -33,7 +32,7 @@ def text_of(name: str) -> str:
 
 @cache
 def doubts(judge: Judge, text: str) -> frozenset[str]:
-    loaded = load_text(text, edition=LATEST)
+    loaded = load_text(text)
     assert loaded.program is not None, (text, loaded.diagnostics)
     return frozenset(c.message for c in judge(loaded.program) if c.status != "pass")
 

@@ -90,7 +90,7 @@ def short_searches_on_one_core():
 
 def verified(source, cache, toml=TOML):
     """Return the JSON report, and the names of the properties that are not proved."""
-    program, manifest = load_text(source, "shop.cell", edition="2028").program, manifest_of(toml)
+    program, manifest = load_text(source, "shop.cell").program, manifest_of(toml)
     assert not [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
     report = verify([program], manifest, delivers)
     report = with_verdicts(
@@ -270,7 +270,7 @@ def test_an_interruption_keeps_each_proof_that_was_shown(monkeypatch, tmp_path):
         raise KeyboardInterrupt
 
     def prove(on_proof):
-        program = load_text(SHOP, "shop.cell", edition="2028").program
+        program = load_text(SHOP, "shop.cell").program
         with result_cache.model_cache("shop.cell") as cache:
             return ProgramProofs(program, manifest_of(""), cache).prove(on_proof)
 

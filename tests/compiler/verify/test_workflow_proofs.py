@@ -408,7 +408,7 @@ def test_a_second_workflow_has_its_own_ends(termination):
 
 def test_counterexamples_name_steps_and_lines(tmp_path, capsys):
     body = f"{PAY} charges.set(id, cents)\nstep shipping: receipt(id)\nlet rest = 1 % (cents - 1)"
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "shop.cell").write_text(source_of(body, REFUNDED))
     assert invoke(["verify", "--full", str(tmp_path / "shop.cell")]) == 1
     output = "".join(capsys.readouterr())
@@ -419,7 +419,7 @@ def test_counterexamples_name_steps_and_lines(tmp_path, capsys):
 
 def test_an_unrelated_check_error_does_not_make_a_loop_endless(tmp_path, capsys):
     source = source_of(f"for attempt in [1, 2] {{ {PAY} }}", 'on wrong() -> Int { "a" }')
-    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "shop.cell").write_text(source)
     assert invoke(["verify", str(tmp_path / "shop.cell")]) == 1
     output = "".join(capsys.readouterr())

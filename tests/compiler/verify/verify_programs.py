@@ -8,7 +8,6 @@ from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
 from somac.verify.results.report import VerifyReport
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 
 PARCEL = """\
@@ -44,9 +43,9 @@ def manifest_of(text: str) -> Manifest:
     return manifest
 
 
-def report_on(program: str, toml: str = "", edition: str | None = LATEST) -> VerifyReport:
+def report_on(program: str, toml: str = "") -> VerifyReport:
     """Verify a program's source with the given soma.toml text."""
-    loaded = load_text(program, edition=edition)
+    loaded = load_text(program)
     assert loaded.program is not None, loaded.diagnostics
     return verify([loaded.program], manifest_of(toml), delivers)
 

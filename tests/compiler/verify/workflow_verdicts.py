@@ -7,13 +7,12 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.schedule import liveness_verdicts
 from somac.verify import verify
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 
 
 def program_of(source):
-    loaded = load_text(source, "shop.cell", edition=LATEST)
+    loaded = load_text(source, "shop.cell")
     assert loaded.program, loaded.diagnostics
     diagnostics = check(loaded.program, manifest_of(""))
     assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
