@@ -8,9 +8,15 @@ from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
 __all__ = ["AsyncClient", "AsyncInventoryClient", "Client", "InventoryClient", "ServiceError"]
 
+_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
+_FIELD_TYPES: dict[str, dict[str, str]] = {}
+
 
 class Client(BaseClient):
     """A client for cell Inventory. The default URL is port 8080 on this host."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
 
     def receive(self, item: str, quantity: int) -> dict[str, Value]:
         """on receive(item: String, quantity: Int)"""
@@ -46,9 +52,9 @@ class Client(BaseClient):
         result: dict[str, Value] = self._request("stock_of", {"item": item}, "Map")
         return result
 
-    def report(self) -> list[Value]:
+    def report(self) -> list[dict[str, Value]]:
         """on report()"""
-        result: list[Value] = self._request("report", {}, "List")
+        result: list[dict[str, Value]] = self._request("report", {}, "List<Map>")
         return result
 
     @_builtins.property
@@ -59,6 +65,9 @@ class Client(BaseClient):
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
 
     async def receive(self, item: str, quantity: int) -> dict[str, Value]:
         """on receive(item: String, quantity: Int)"""
@@ -94,9 +103,9 @@ class AsyncClient(BaseAsyncClient):
         result: dict[str, Value] = await self._request_async("stock_of", {"item": item}, "Map")
         return result
 
-    async def report(self) -> list[Value]:
+    async def report(self) -> list[dict[str, Value]]:
         """on report()"""
-        result: list[Value] = await self._request_async("report", {}, "List")
+        result: list[dict[str, Value]] = await self._request_async("report", {}, "List<Map>")
         return result
 
     @_builtins.property

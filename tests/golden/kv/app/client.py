@@ -8,26 +8,32 @@ from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
 __all__ = ["AsyncClient", "AsyncKeyValueClient", "Client", "KeyValueClient", "ServiceError"]
 
+_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
+_FIELD_TYPES: dict[str, dict[str, str]] = {}
+
 
 class Client(BaseClient):
     """A client for cell KeyValue. The default URL is port 8080 on this host."""
 
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
     def entry_request(
-        self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
-    ) -> Value:
-        """on entry_request(method: String, key: String, body: Map, query: Map)"""
-        result: Value = self._request(
-            "entry_request", {"method": method, "key": key, "body": body, "query": query}, ""
+        self, method: str, key: str, body: Value, query: dict[str, Value]
+    ) -> dict[str, Value]:
+        """on entry_request(method: String, key: String, body: Any, query: Map)"""
+        result: dict[str, Value] = self._request(
+            "entry_request", {"method": method, "key": key, "body": body, "query": query}, "Map"
         )
         return result
 
-    def read(self, key: str) -> Value:
+    def read(self, key: str) -> dict[str, Value]:
         """on read(key: String)"""
-        result: Value = self._request("read", {"key": key}, "")
+        result: dict[str, Value] = self._request("read", {"key": key}, "Map")
         return result
 
-    def write(self, key: str, value: dict[str, Value], expected: str) -> dict[str, Value]:
-        """on write(key: String, value: Map, expected: String)"""
+    def write(self, key: str, value: Value, expected: str | None = None) -> dict[str, Value]:
+        """on write(key: String, value: Any, expected: String?)"""
         result: dict[str, Value] = self._request(
             "write", {"key": key, "value": value, "expected": expected}, "Map"
         )
@@ -47,22 +53,25 @@ class Client(BaseClient):
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
 
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
     async def entry_request(
-        self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
-    ) -> Value:
-        """on entry_request(method: String, key: String, body: Map, query: Map)"""
-        result: Value = await self._request_async(
-            "entry_request", {"method": method, "key": key, "body": body, "query": query}, ""
+        self, method: str, key: str, body: Value, query: dict[str, Value]
+    ) -> dict[str, Value]:
+        """on entry_request(method: String, key: String, body: Any, query: Map)"""
+        result: dict[str, Value] = await self._request_async(
+            "entry_request", {"method": method, "key": key, "body": body, "query": query}, "Map"
         )
         return result
 
-    async def read(self, key: str) -> Value:
+    async def read(self, key: str) -> dict[str, Value]:
         """on read(key: String)"""
-        result: Value = await self._request_async("read", {"key": key}, "")
+        result: dict[str, Value] = await self._request_async("read", {"key": key}, "Map")
         return result
 
-    async def write(self, key: str, value: dict[str, Value], expected: str) -> dict[str, Value]:
-        """on write(key: String, value: Map, expected: String)"""
+    async def write(self, key: str, value: Value, expected: str | None = None) -> dict[str, Value]:
+        """on write(key: String, value: Any, expected: String?)"""
         result: dict[str, Value] = await self._request_async(
             "write", {"key": key, "value": value, "expected": expected}, "Map"
         )
