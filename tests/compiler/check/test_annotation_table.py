@@ -42,6 +42,6 @@ def test_the_checker_has_a_rule_for_each_declared_annotation():
     ],
 )
 def test_a_wrong_annotation_gets_the_right_one(program, fix, soma_on):
-    result = soma_on(program, "check", manifest='[package]\n')
+    result = soma_on(program, "check", manifest="[package]\n")
     assert result.code == 1
     assert fix in result.out + result.err

@@ -12,7 +12,7 @@ from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somart import std
 from somart.core.errors import SomaError
 from somart.core.ops import method
-from tests.compiler.check.checked_programs import app_of, errors
+from tests.compiler.check.checked_programs import errors
 
 ROWS = [{"a": 2, "b": 1}, {"a": 1, "b": 2}]
 
@@ -208,13 +208,13 @@ def test_check_rejects_an_extra_argument(name):
     unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
-    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}", edition=None) == [
+    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == [
         *unconfigured,
         "E203",
     ]
     if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
         text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
-        assert errors(text, edition=None) == [*unconfigured, "E203"]
+        assert errors(text) == [*unconfigured, "E203"]
 
 
 @pytest.mark.parametrize("written", OPERATIONS)
@@ -223,8 +223,3 @@ def test_check_rejects_an_extra_slot_argument(written):
     text = "cell A {{ memory {{ s: Map<String, Int> }} on f(p: Int) {{ s.{}({}) }} }}"
     assert errors(text.format(written, ", ".join(["p"] * takes))) == []
     assert errors(text.format(written, ", ".join(["p"] * (takes + 1)))) == ["E203"]
-
-
-def test_extra_arguments_are_ignored_at_run_time():
-    with app_of("cell A { on f() { round(1.257, 2) } }", edition=None) as app:
-        assert app.call("A", "f", []) == 1

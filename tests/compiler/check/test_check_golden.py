@@ -24,7 +24,7 @@ PROGRAMS = sorted(FOLDER.glob("*.cell"))
 MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
 # An oversized file, an unreadable file, an import, and the codes that only `verify` reports.
 NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "W286", "A412"}
-NOT_IN_A_TEXT |= {"E005", "A438"}  # only in edition 2028: see test_traps.py
+NOT_IN_A_TEXT |= {"E005", "A438"}  # see test_traps.py
 NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/compiler/modules
 NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/runtime/policies
 NOT_IN_A_TEXT |= {"W298", "W299"}  # see tests/runtime/policies/test_channels.py
@@ -33,23 +33,17 @@ NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
 NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
 NOT_IN_A_TEXT |= {"W471"}  # see tests/compiler/plan
-NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A481"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("E462", "A463", "A464", "A465", "A466"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268", "A269"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("A467", "A468", "A469", "A483", "A484", "A485"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("A486", "A487", "A488", "A489", "A490", "A491"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("A492", "A510", "W430", "W431", "E433"), "2028")
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
-NEED_AN_EDITION |= dict.fromkeys(("A496", "A497", "A498", "A499", "A500", "A501", "A509"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("A502", "A503", "A504", "A505", "A506", "A507", "A508"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("E126", "W127", "W135", "W136", "W137"), "2028")
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py
-NEED_AN_EDITION |= dict.fromkeys(("A511", "A512", "A513", "A514", "A515", "A516"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("A517", "A520"), "2028")
-NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
+# These have no golden file. `test_documented_examples_trigger_their_code` covers them.
+ONLY_IN_AN_EXAMPLE = {
+    *("E126", "W127", "W135", "W136", "W137", "E209", "E265", "E266", "E267", "A268", "A269"),
+    *("E406", "W420", "W421", "W422", "W423", "W424", "W425", "W430", "W431", "E433", "E462"),
+    *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 518))),
+    "A520",
+}
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}
 
@@ -62,10 +56,8 @@ def diagnose(program: Path) -> tuple[Diagnostic, ...]:
     return (*about, *findings(program.read_bytes().decode("utf-8"), program.name, manifest))
 
 
-def findings(
-    text: str, name: str, manifest: Manifest, edition: str | None = None
-) -> tuple[Diagnostic, ...]:
-    loaded = load_text(text, name, edition=edition)
+def findings(text: str, name: str, manifest: Manifest) -> tuple[Diagnostic, ...]:
+    loaded = load_text(text, name)
     if loaded.program is None:
         return loaded.diagnostics
     return (*loaded.diagnostics, *check(loaded.program, manifest))
@@ -96,20 +88,17 @@ def test_there_are_enough_invalid_programs() -> None:
 @pytest.mark.slow
 def test_every_code_is_covered() -> None:
     found = {d.code for program in PROGRAMS for d in diagnose(program)}
-    assert CODES.keys() - found - NOT_IN_A_TEXT == set()
+    assert CODES.keys() - found - NOT_IN_A_TEXT - ONLY_IN_AN_EXAMPLE == set()
     assert found - CODES.keys() == set()
 
 
 @pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
 def test_documented_examples_trigger_their_code(info: CodeInfo) -> None:
     manifest, _ = parse_manifest(MODELS, Path("soma.toml"), "golden")
-    edition = NEED_AN_EDITION.get(info.code)
     if info.wrong:
-        assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest, edition)}
+        assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest)}
     if info.right:
-        assert info.code not in {
-            d.code for d in findings(info.right, "right.cell", manifest, edition)
-        }
+        assert info.code not in {d.code for d in findings(info.right, "right.cell", manifest)}
 
 
 @pytest.mark.parametrize("info", FRONTEND_CODES.values(), ids=lambda info: info.code)

@@ -10,21 +10,18 @@ from somac.check import check
 from somac.frontend.catalogue.builtins import BUILTINS
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
-def codes(text: str, edition: str | None = LATEST) -> list[str]:
-    loaded = load_text(text, edition=edition)
+def codes(text: str) -> list[str]:
+    loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     return [d.code for d in check(loaded.program, Manifest())]
 
 
-def body(text: str, more: str = "", edition: str | None = LATEST) -> list[str]:
+def body(text: str, more: str = "") -> list[str]:
     memory = "memory { jobs: Map<String, Int> [persistent] }"
     machine = "state job { initial: Open Open -> Solved }"
-    return codes(
-        f"cell A {{ {memory} {machine} on f(p: Int) {{ {text} }} {more} }}", edition=edition
-    )
+    return codes(f"cell A {{ {memory} {machine} on f(p: Int) {{ {text} }} {more} }}")
 
 
 @pytest.mark.parametrize(
@@ -55,7 +52,7 @@ def body(text: str, more: str = "", edition: str | None = LATEST) -> list[str]:
     ],
 )
 def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
-    assert [c for c in body(text, "on other(x: Int) { x }", edition=None) if c[0] == "E"] == []
+    assert [c for c in body(text, "on other(x: Int) { x }") if c[0] == "E"] == []
 
 
 @pytest.mark.parametrize(
@@ -86,7 +83,7 @@ def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
     ],
 )
 def test_code_that_must_fail_is_an_error(text: str, code: str) -> None:
-    assert body(text, "on other(x: Int) { x }", edition=None) == [code]
+    assert body(text, "on other(x: Int) { x }") == [code]
 
 
 def test_handlers_of_other_cells_and_of_interiors_are_known() -> None:
@@ -130,8 +127,6 @@ def test_builtins_are_known(name: str) -> None:
 @given(st.text("abcdefgh(){}[]\"'.|>=+-*/<!?:, \n0123456789ifletmachornw_", max_size=60))
 @settings(max_examples=60, deadline=None)
 def test_checking_never_raises(text: str) -> None:
-    loaded = load_text(
-        f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}"
-    )
+    loaded = load_text(f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}")
     if loaded.program is not None:
         assert isinstance(check(loaded.program, Manifest()), tuple)

@@ -20,9 +20,7 @@ NAMES = [info.name for info in BUILT_IN]
 
 
 def messages(properties: str, extra: str = "") -> list[str]:
-    loaded = load_text(
-        f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}"
-    )
+    loaded = load_text(f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}")
     assert loaded.program is not None
     found = check(loaded.program, Manifest())
     return [f"{d.severity.value}: {d.message}" for d in found]

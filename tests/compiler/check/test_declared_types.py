@@ -93,9 +93,7 @@ def test_a_call_with_too_few_or_too_many_arguments_is_rejected():
 
 
 def test_describe_shows_defaults_and_records():
-    outline = describe(
-        load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }").program
-    )
+    outline = describe(load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }").program)
     assert outline["cells"][0]["handlers"][0]["params"] == [
         {"name": "a", "type": "Order"},
         {"default": "5", "name": "b", "type": "Int"},

@@ -36,7 +36,7 @@ USER = {"id": 1, "bio": "old"}
 
 
 def run(body):
-    with app_of(PROGRAM.replace("BODY", body), edition=edition) as app:
+    with app_of(PROGRAM.replace("BODY", body)) as app:
         return app.call("Main", "run", ["ann", [10, 20, 30], USER])
 
 
@@ -66,8 +66,8 @@ def run(body):
 )
 def test_syntax_forms_run_and_round_trip(body, expected):
     text = PROGRAM.replace("BODY", body)
-    assert run(body, edition=None) == expected
-    assert errors(text, edition=None) == []
+    assert run(body) == expected
+    assert errors(text) == []
     assert format_text(text).text == text
     module = parse(Source("a.cell", text)).module
     assert parse(Source("b.cell", print_module(module))).module == module
@@ -79,7 +79,7 @@ def test_syntax_forms_run_and_round_trip(body, expected):
 )
 def test_list_and_constant_patterns(subject, expected):
     arms = '[] -> 0  ["GET", slug] -> slug  [_, ...rest] -> rest  MAX -> 3'
-    assert run(f"match {subject} {{ {arms} }}", edition=None) == expected
+    assert run(f"match {subject} {{ {arms} }}") == expected
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_list_and_constant_patterns(subject, expected):
 )
 def test_a_wrong_value_is_an_error(body, message):
     with pytest.raises(SomaError, match=message):
-        run(body, edition=None)
+        run(body)
 
 
 @pytest.mark.parametrize(
@@ -116,8 +116,8 @@ def test_invalid_programs(text, code):
 
 
 def test_a_qualified_call_is_checked():
-    assert errors(PROGRAM.replace("BODY", "Users.fnd(1)"), edition=None) == ["E202"]
-    assert errors(PROGRAM.replace("BODY", "Users.find()"), edition=None) == ["E203"]
+    assert errors(PROGRAM.replace("BODY", "Users.fnd(1)")) == ["E202"]
+    assert errors(PROGRAM.replace("BODY", "Users.find()")) == ["E203"]
 
 
 def test_a_constant_is_visible_through_use(tmp_path):

@@ -36,12 +36,12 @@ WITH_USERS = read_cases(HABITS.with_name("habits_with_users.txt"), USERS)
     ids=lambda case: case.written.splitlines()[0][:40],
 )
 def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
-    assert summary(case.text, edition=None) == case.diagnostics
-    assert all(found.fix for found in messages(case.text, edition=None))
+    assert summary(case.text) == case.diagnostics
+    assert all(found.fix for found in messages(case.text))
     rewritten = fixed(case.text)
-    assert (not messages(rewritten, edition=None)) == case.is_fixable
+    assert (not messages(rewritten)) == case.is_fixable
     if case.is_fixable:
-        assert result(rewritten, edition=None) == case.meant
+        assert result(rewritten) == case.meant
 
 
 def program(body: str = "", section: str = "", item: str = "") -> str:

@@ -15,11 +15,7 @@ cell A {{
 
 
 def told(body):
-    return [
-        found.fix
-        for found in findings(CELL.format(body=body), edition=edition)
-        if found.code == "A347"
-    ]
+    return [found.fix for found in findings(CELL.format(body=body)) if found.code == "A347"]
 
 
 @pytest.mark.parametrize(
@@ -32,14 +28,14 @@ def told(body):
     ],
 )
 def test_a_missing_value_fails_and_the_suggested_fix_does_not(body):
-    (fix,) = told(body, edition=None)
+    (fix,) = told(body)
     fails = pytest.raises(SomaError, match="cannot access field 'n' on Unit")
-    with app_of(CELL.format(body=body), edition=None) as app, fails:
+    with app_of(CELL.format(body=body)) as app, fails:
         app.call("A", "f", ["x", []])
     begin = body[: body.index("row?.n")] if "row?.n" in body else ""
     mended = begin + fix.removeprefix("write `").removesuffix("`")
-    assert told(mended, edition=None) == []
-    with app_of(CELL.format(body=mended), edition=None) as app:
+    assert told(mended) == []
+    with app_of(CELL.format(body=mended)) as app:
         assert app.call("A", "f", ["x", []]) is None
 
 

@@ -115,7 +115,6 @@ def test_what_stays_on_a_node_is_reported_unless_it_is_declared(part):
     other = f"cell Other {{ {UNSHARED[part]} }}"
     (warning,) = unshared(SHOP + other)
     assert f"its own {part} of cell 'Other'" in warning.message
-    assert unshared(SHOP + other, edition=None)
     assert not unshared(SHOP + other.replace("Other", "Other [local]"))
     assert not unshared(SCALE + SHOP + other)
     assert not unshared(SHOP.replace("replicas: 3", "replicas: 1") + other)

@@ -1,4 +1,4 @@
-"""Each trap warns in edition 2027, and is an error or has its expected meaning in 2028."""
+"""Code that does something other than it appears to is an error, or has the expected meaning."""
 
 from pathlib import Path
 
@@ -9,7 +9,6 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
 from tests.support.commands import call_soma
-from tests.support.programs import with_edition
 
 MACHINES = "state ticket { open -> closed } state invoice { unpaid -> paid }"
 ROWS = 'let rows = [{ k: "a", n: 1 }, { k: "b", n: 2 }]\n'
@@ -30,8 +29,8 @@ cell A {{
 """
 
 
-def codes(code, edition, severity):
-    loaded = load_text(program(code), edition=edition)
+def codes(code, severity):
+    loaded = load_text(program(code))
     found = check(loaded.program, Manifest()) if loaded.program else loaded.diagnostics
     assert all(one.span for one in found)
     return {one.code for one in found if one.severity is severity}
@@ -45,8 +44,7 @@ def on_snippet(soma_on):
         if code is None:
             done = call_soma(*command.split(), "main.cell")
         else:
-            manifest = with_edition("", edition)
-            done = soma_on(program(code), *command.split(), manifest=manifest, name="main.cell")
+            done = soma_on(program(code), *command.split(), name="main.cell")
         return done.code, done.output.strip()
 
     return run
@@ -92,38 +90,34 @@ REJECTED = [
 
 
 @pytest.mark.parametrize(("code", "text"), REJECTED)
-def test_a_trap_is_a_warning_and_then_an_error(code, text):
-    assert code in codes(text, "2027", Severity.WARNING)
-    assert not codes(text, "2027", Severity.ERROR)
-    assert code in codes(text, "2028", Severity.ERROR)
+def test_a_trap_is_an_error(code, text):
+    assert code in codes(text, Severity.ERROR)
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "text"),
+    ("code", "text"),
     [
-        ("A424", "A302", 'let p = 1.5  "{p:.2f}"'),
-        ("A424", "A302", 'let p = 1  "{ p:>5 }"'),
-        ("A424", "A302", 'let p = 1  "{p p}"'),
-        ("A424", "A425", 'match "a" { "/u/{id}" -> 1  _ -> 2 }'),
-        ("A424", "A425", 'on f(n: Int) [native] { "{n}" } @ 1'),
-        ("A426", "E005", r'"\q"'),
-        ("A426", "E005", r'"\ud800"'),
-        ("A426", "E005", r'"\u{110000}"'),
+        ("A302", 'let p = 1.5  "{p:.2f}"'),
+        ("A302", 'let p = 1  "{ p:>5 }"'),
+        ("A302", 'let p = 1  "{p p}"'),
+        ("A425", 'match "a" { "/u/{id}" -> 1  _ -> 2 }'),
+        ("A425", 'on f(n: Int) [native] { "{n}" } @ 1'),
+        ("E005", r'"\q"'),
+        ("E005", r'"\ud800"'),
+        ("E005", r'"\u{110000}"'),
     ],
 )
-def test_a_string_is_evaluated_or_rejected(before, after, text):
-    assert before in codes(text, "2027", Severity.WARNING)
-    assert after in codes(text, "2028", Severity.ERROR)
+def test_a_string_is_evaluated_or_rejected(code, text):
+    assert code in codes(text, Severity.ERROR)
 
 
-def test_a_stored_string_is_no_longer_parsed(on_snippet):
+def test_a_stored_string_is_not_parsed(on_snippet):
     text = 'memory { m: Map<String, Any> } @ m.set("a", "[1]")  type_of(m["a"])'
-    assert "A435" in codes(text, "2027", Severity.WARNING)
     assert on_snippet("run", text) == (0, "String")
 
 
 def test_a_range_without_a_start_is_rejected():
-    assert "A437" in codes("range(3)", "2028", Severity.ERROR)
+    assert "A437" in codes("range(3)", Severity.ERROR)
 
 
 def test_url_encoding_uses_wire_names(on_snippet):
@@ -132,7 +126,7 @@ def test_url_encoding_uses_wire_names(on_snippet):
 
 
 @pytest.mark.parametrize("command", ["run", "test", "build", "serve"])
-def test_an_error_of_2028_stops_every_command(on_snippet, command):
+def test_an_error_stops_every_command(on_snippet, command):
     for text, message in (("200 * 19%", "is 19.0"), ("abs(1, 2)", "takes 1 argument")):
         status, said = on_snippet(command, text)
         assert (status, message in said) == (1, True)
@@ -186,7 +180,7 @@ def test_an_error_of_2028_stops_every_command(on_snippet, command):
 )
 def test_the_expected_meaning(on_snippet, text, result):
     assert on_snippet("run", text) == (0, result)
-    assert not codes(text, "2028", Severity.WARNING)
+    assert not codes(text, Severity.WARNING)
 
 
 @pytest.mark.parametrize(
@@ -225,11 +219,9 @@ def test_the_expected_meaning(on_snippet, text, result):
     ],
 )
 def test_fix_keeps_the_meaning(on_snippet, text, rewritten):
-    before = on_snippet("run", text, "2027")
+    before = on_snippet("run", text)
     assert before[0] == 0
-    # In 2028, a failure that `?` passes on would also roll back.
-    assert on_snippet("fix --accept-changes" if "try {" in text and "?." in text else "fix")[0] == 0
-    assert '"2028"' in Path("soma.toml").read_text()
+    assert on_snippet("fix")[0] == 0
     assert rewritten in Path("main.cell").read_text()
     assert on_snippet("run") == before
     assert on_snippet("fix") == (0, "✓ nothing to fix, checking...\n✓ All checks passed.")
@@ -248,10 +240,10 @@ def test_fix_leaves_a_synonym_whose_result_could_differ(on_snippet, text):
 def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     mistaken = text.replace("CALL", f'{name}("ann")')
-    assert codes(mistaken, "2028", Severity.ERROR) == {"A436"}
+    assert codes(mistaken, Severity.ERROR) == {"A436"}
     assert "deprecated" not in on_snippet("fix", mistaken)[1]
     assert Path("main.cell").read_text() == program(mistaken)
-    assert not codes(text.replace("CALL", f'A.{name}("ann")'), "2028", Severity.ERROR)
+    assert not codes(text.replace("CALL", f'A.{name}("ann")'), Severity.ERROR)
 
 
 @pytest.mark.parametrize("name", ["load", "include"])
@@ -259,7 +251,7 @@ def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(on_snippet,
 def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     call = text.replace("CALL", f'{name}("ann")')
-    assert not codes(call, "2028", Severity.ERROR)
+    assert not codes(call, Severity.ERROR)
     assert "deprecated" not in on_snippet("fix", call)[1]
     assert Path("main.cell").read_text() == program(call)
 
@@ -267,31 +259,6 @@ def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(on_sn
 def test_the_type_error_of_a_spread_names_no_builtin(on_snippet):
     report = on_snippet("check", "on copy(name: String) { { ...name, age: 1 } } @ 1")[1]
     assert "the value after `...`: expected a Map, got String" in report
-
-
-def test_fix_names_a_changed_meaning_until_it_is_accepted(on_snippet):
-    text = "let p = if true { return 1 } else { 2 }  p + 10"
-    assert "main.cell:7:27" in on_snippet("fix", text, "2027")[1]
-    assert on_snippet("run") == (0, "11")
-    on_snippet("fix --accept-changes")
-    assert on_snippet("run") == (0, "1")
-
-
-@pytest.mark.parametrize(
-    ("text", "change"),
-    [
-        ("[7, 7.5] |> map(x => type_of(x))", "converts an Int to a Float"),
-        ('User { name: "a" }', "without `_type`"),
-        ("on f(x: Any) { add(x, 1) } @ 1", "unless `x` is Int"),
-        ("on f(x: Any) { if x { 1 } } @ 1", "unless `x` is a Bool"),
-        ("on f(id: UUID) { id } @ 1", "only a valid UUID"),
-        ('on f() -> String [GET "/f"] { to_json([1]) } @ 1', "even if it is JSON"),
-        ("to_csv([{ a: () }])", "empty cell"),
-    ],
-)
-def test_fix_names_what_it_cannot_keep(on_snippet, text, change):
-    assert change in on_snippet("fix", text, "2027")[1]
-    assert '"2027"' in Path("soma.toml").read_text()
 
 
 def test_a_block_in_place_of_a_record_is_named_beside_its_type_error(on_snippet):

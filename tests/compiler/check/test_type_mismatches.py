@@ -7,15 +7,13 @@ import pytest
 from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
-def advised(body: str, edition: str | None = LATEST) -> list[tuple[str, str | None]]:
+def advised(body: str) -> list[tuple[str, str | None]]:
     program = load_text(
         "cell type User { age: Int, town: String }\n"
         "cell A { memory { on_sale: Map<String, Bool> users: Map<String, User> }\n"
         f"on f(name: String, n: Int, xs: List<Int>, any: Any) {{\n{body}\n}} }}",
-        edition=edition,
     ).program
     assert program is not None
     return [(d.code, d.fix) for d in check(program, Manifest())]
@@ -40,7 +38,7 @@ def advised(body: str, edition: str | None = LATEST) -> list[tuple[str, str | No
     ],
 )
 def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
-    assert advised(body, edition=None) == [(code, f"write `{instead}`")]
+    assert advised(body) == [(code, f"write `{instead}`")]
 
 
 @pytest.mark.parametrize(
@@ -59,4 +57,4 @@ def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
     ],
 )
 def test_plausible_code_gets_no_warning(body: str) -> None:
-    assert advised(body, edition=None) == []
+    assert advised(body) == []

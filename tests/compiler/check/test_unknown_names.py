@@ -95,8 +95,8 @@ def test_errors_in_a_handler_are_reported(body):
 @pytest.mark.parametrize("sections", ELSEWHERE.values(), ids=ELSEWHERE)
 def test_errors_in_other_sections_are_reported(sections):
     text = f"cell A {{ {sections} }}"
-    assert errors(text, edition=None) in (["E201"], ["E202"])
-    with app_of(text, edition=None) as app, pytest.raises(SomaError, match="undefined"):
+    assert errors(text) in (["E201"], ["E202"])
+    with app_of(text) as app, pytest.raises(SomaError, match="undefined"):
         app.call("A", "f", [])
 
 

@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-from functools import partial
 
 import pytest
 
@@ -25,11 +24,6 @@ COUNTER = """cell Counter {
 CLUSTER = {"cluster/raft", "cluster/replication", "cluster/strong"}
 POSTGRES = {"postgres/store", "postgres/sharded"}
 UNUSED_URL = "postgresql://127.0.0.1:1/unused"
-
-
-@pytest.fixture
-def cell(cell):
-    return partial(cell, edition=None)
 
 
 @pytest.fixture
@@ -95,11 +89,10 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
     assert "error: this package cannot use PostgreSQL" in error
 
 
-@pytest.mark.parametrize(("edition", "replicas"), [("2027", 2), ("2028", 0)])
+@pytest.mark.parametrize("replicas", [2, 0])
 def test_postgres_serves_and_requires_a_database(
-    build, soma, cell, tmp_path, database_url, edition, replicas
+    build, soma, cell, tmp_path, database_url, replicas
 ):
-    cell(f'[package]\nname = "app"\nedition = "{edition}"\n', "soma.toml")
     assert build("postgres", replicas).code == 0
     for workers in (1, 2):
         server = start(tmp_path, "--database", database_url, "--workers", str(workers))

@@ -1,18 +1,18 @@
-"""What edition 2028 closes: its errors, the warnings in older editions, and the upgrade."""
+"""Annotations that would leave a handler open are errors, and jobs keep to themselves."""
 
 from pathlib import Path
 
 import pytest
 
 from somac.cli.commands import invoke
-from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.pipeline.compile_pipeline import read_runnable
 
 JOBS = """memory { done: List<String> [persistent] }
     on pay(id: String) { later mail(id) [unique id, in 1s]  later ship(id) [unique id, in 2s] }
     on mail(id: String) { done.append("mail") }
     on ship(id: String) { done.append("ship") }"""
 
-# The members of a cell, a part of the message, and whether edition 2028 rejects them.
+# The members of a cell, a part of the message, and whether they are rejected.
 TRAPS = [
     ("on a() [cached] { 1 }", "'cached' has no effect", True),
     ("on a() [admin] { 1 }", "looks like an access rule", True),
@@ -31,44 +31,26 @@ def project(tmp_path, monkeypatch):
     Path("lib").mkdir()
     Path("lib/tokens.cell").write_text("cell Tokens { on token_for() { 1 } }")
 
-    def write(members, edition, more=""):
+    def write(members, more=""):
         imports = "use lib::tokens\n" if "Tokens" in members else ""
         Path("app.cell").write_text(f"{imports}cell A {{\n    {members}\n}}\n{more}")
-        Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"\n')
 
     return write
 
 
 @pytest.mark.parametrize(("members", "message", "is_rejected"), TRAPS)
-def test_older_editions_warn_and_2028_closes(project, capsys, members, message, is_rejected):
-    project(members, "2027")
-    assert invoke(["check", "app.cell"]) == 0
-    assert message in "".join(capsys.readouterr())
-    assert message in "".join(compile_in_memory(read_runnable("app.cell")).exposure.warnings)
-    invoke(["fix", "app.cell"])
-    assert "the edition was not set" in capsys.readouterr().err
-    assert "2027" in Path("soma.toml").read_text()
-
-    project(members, "2028")
+def test_only_a_misleading_annotation_is_rejected(project, capsys, members, message, is_rejected):
+    project(members)
     assert invoke(["check", "app.cell"]) == is_rejected
     assert (message in "".join(capsys.readouterr())) == is_rejected
     assert (read_runnable("app.cell") is None) == is_rejected
 
 
-def test_fix_upgrades_a_program_that_needs_no_decision(project):
-    project("on half(n: Int) { let x = n * 1.0  x /= 2  x }", "2027")
-    source = Path("app.cell").read_text()
-    assert invoke(["fix", "app.cell"]) == 0
-    assert Path("soma.toml").read_text() == '[package]\nname = "app"\n'
-    assert Path("app.cell").read_text() == source
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize(("edition", "ran"), [("2027", '"mail"'), ("2028", '"mail", "ship"')])
-def test_unique_job_keys_are_per_handler_in_2028(project, edition, ran):
+def test_unique_job_keys_are_per_handler(project):
     once = 'pay("o1")  pay("o1")  advance_clock(5s)\nassert job_status("o1").state == "done"\n'
-    test = f"{once}{once}assert done.list == [{ran}, {ran}]"
-    project(JOBS, edition, f'cell test T {{ test "jobs" {{ {test} }} }}')
+    test = f'{once}{once}assert done.list == ["mail", "ship", "mail", "ship"]'
+    project(JOBS, f'cell test T {{ test "jobs" {{ {test} }} }}')
     assert invoke(["test", "app.cell"]) == 0
 
 
@@ -85,5 +67,5 @@ def test_the_status_of_a_job_quotes_no_secret(project):
     test = """go()  advance_clock(1s)
         assert contains(job_status("add").error, "encrypted data")
         assert job_status("post").error == "https://chat.example/…: status code 500" """
-    project(members, "2028", f'cell test T {{ test "errors" {{ {test} }} }}')
+    project(members, f'cell test T {{ test "errors" {{ {test} }} }}')
     assert invoke(["test", "app.cell"]) == 0

@@ -169,9 +169,7 @@ def test_check_of_an_invalid_program(soma, cell) -> None:
 
 
 def test_check_prints_complete_diagnostics_on_stderr(soma, cell) -> None:
-    path = cell(
-        'cell Main {\n    face { promise "kind" }\n    on run() { nope(1) }\n}\n', edition=None
-    )
+    path = cell('cell Main {\n    face { promise "kind" }\n    on run() { nope(1) }\n}\n')
     done = soma("check", path)
     assert done.out.splitlines() == [
         "warning: promise on 'Main' is descriptive only, not machine-verifiable: \"kind\"",

@@ -58,7 +58,7 @@ def run(tmp_path, monkeypatch, capsys, server):
         text = text.replace("SEND", send).replace("MORE", more)
         text += "".join(f'test "t{at}" {{\n{one}\n}}\n' for at, one in enumerate(tests))
         Path("main.cell").write_text(text.replace("URL", server.url))
-        Path("soma.toml").write_text(f'[package]\nname = "shop"\nedition = "{edition}"\n')
+        Path("soma.toml").write_text('[package]\nname = "shop"\n')
         code = invoke([*command.split(), "main.cell"])
         return code, "".join(capsys.readouterr()).replace(server.url, "URL")
 
@@ -113,13 +113,12 @@ def test_nothing_hides_a_call_without_a_stub(run, server):
 
 
 @pytest.mark.parametrize(
-    ("edition", "setup", "sends"),
-    [("2027", "", 1), ("2028", 'passthrough("GET URL/*")', 1), ("2027", 'stub("mail", true)', 0)],
+    ("setup", "sends"), [("", 0), ('passthrough("GET URL/*")', 1), ('stub("mail", true)', 0)]
 )
-def test_sending_needs_passthrough_or_an_older_edition(run, server, edition, setup, sends):
-    code, output = run(f'{setup}  http_get("URL/a")', edition=edition)
+def test_sending_needs_passthrough(run, server, setup, sends):
+    code, output = run(f'{setup}  http_get("URL/a")')
     assert (code, server.paths) == (1 - sends, ["/a"] * sends)
-    assert ("really calls GET URL/a" in output) == (not setup)
+    assert "really calls" not in output
 
 
 def test_wrong_stubs_are_errors(run):
@@ -145,7 +144,6 @@ def test_init_sees_the_stubs_and_its_failure_fails_the_test(run):
     assert "1 passed" in output
     text = 'cell A { on init() { fail(500, "no") } }\ncell test T { rules { assert true } }'
     assert "init failed" in run(text=text)[1]
-    assert run(text=text, edition="2027")[0] == 0
 
 
 def test_a_built_package_has_the_same_doubles(run, run_pytest, server, tmp_path):
@@ -199,20 +197,6 @@ def test_every_builtin_fails_a_job_alike(run, send, mode):
     test = outcomes({**expected, 200: '"done"' if mode else [503, 3]})
     code, output = run(test, send=send, text=SHOP.replace("[outside] { SEND", mode + "{ SEND"))
     assert code == 0, output
-
-
-@pytest.mark.parametrize(
-    ("send", "outcome", "warns"),
-    [
-        (f"let r = {REQUEST}  return r", '"done"', True),
-        (POST, "[(), 3]", False),
-        (f"{REQUEST}.status", '"done"', False),
-    ],
-)
-def test_older_editions_keep_their_rule_and_are_told(run, send, outcome, warns):
-    assert run(outcomes({402: outcome}), send=send, edition="2027")[0] == 0
-    assert ("such as 402" in run(send=send, edition="2027", command="check")[1]) == warns
-    assert "main.cell:6" in run(send=send, edition="2027", command="fix")[1]
 
 
 @pytest.mark.parametrize("send", [POST, REQUEST])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -28,11 +27,6 @@ TOML = '[package]\nname = "app"\n[verify.after.executed]\nnever = ["cancelled"]\
 EXECUTE = [("execute", [["e"], [1.0, 11.0]])]
 CANCEL = [("cancel", [["x"], ["e"]])]
 STEM = [("pending", "confirmed", [("confirm", [["e"]])])]
-
-
-@pytest.fixture
-def cell(cell):
-    return partial(cell, edition=None)
 
 
 @pytest.mark.slow

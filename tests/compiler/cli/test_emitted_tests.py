@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import runpy
 import sys
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -34,11 +33,6 @@ cell Queue {
 }
 """
 PACKAGE = '[package]\nname = "app"\n[verify]\n'
-
-
-@pytest.fixture
-def cell(cell):
-    return partial(cell, edition=None)
 
 
 @pytest.mark.slow

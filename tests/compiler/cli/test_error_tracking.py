@@ -57,7 +57,7 @@ KEY = "a-secret-of-twenty-six-ch."
 def shop(tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
     files = {"shop.cell": PROGRAM, "tracking.py": TRACKING, "prices.py": PRICES}
-    for name, text in (files | {"soma.toml": '[package]\nname="shop"\nedition="2028"\n'}).items():
+    for name, text in (files | {"soma.toml": '[package]\nname="shop"\n'}).items():
         (folder / name).write_text(text)
     with SentryReceiver() as sentry, pytest.MonkeyPatch.context() as patch:
         patch.setenv("SENTRY_DSN", sentry.dsn)

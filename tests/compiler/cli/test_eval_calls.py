@@ -43,7 +43,7 @@ def put(key, team):
 def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("notes")
     (folder / "notes.cell").write_text(PROGRAM)
-    (folder / "soma.toml").write_text('[package]\n')
+    (folder / "soma.toml").write_text("[package]\n")
     server = Server([*SOMA, "serve", "notes.cell"], folder, folder / "data")
     try:
         server.folder = folder

@@ -65,9 +65,7 @@ def random_value(rng, depth=3):
     return rng.choice(scalars + containers if depth else scalars)()
 
 
-def open_app(folder, edition, source=PROGRAM):
-    if edition:
-        (folder / "soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"\n')
+def open_app(folder, source=PROGRAM):
     (folder / "app.cell").write_text(source)
     return App(compiled_program(str(folder / "app.cell")), StandaloneEngine(folder / "data"))
 
@@ -85,12 +83,11 @@ def assert_reads_back(app, value, **options):
     assert stored.split(",") == encode({"copy": value})[1].split(",")
 
 
-@pytest.mark.parametrize("edition", [None, "2028"])
 @pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.soak) for n in (1, 2, 3))])
-def test_every_literal_reads_back(tmp_path, edition, seed):
-    rng = Random(f"{edition} {seed}")
+def test_every_literal_reads_back(tmp_path, seed):
+    rng = Random(seed)
     values = [*EDGES, *FRAGMENTS, *(random_value(rng) for _ in range(150))]
-    with open_app(tmp_path, edition) as app:
+    with open_app(tmp_path) as app:
         assert_reads_back(app, values, literal=True)
 
 
@@ -100,7 +97,7 @@ def test_variants_of_the_same_name_read_back(tmp_path):
         (tmp_path / "lib" / f"{name}.cell").write_text(
             "cell type Status { variants { Open, Dot } }"
         )
-    with open_app(tmp_path, "2028", "use lib::orders\nuse lib::posts\n" + PROGRAM) as app:
+    with open_app(tmp_path, "use lib::orders\nuse lib::posts\n" + PROGRAM) as app:
         values = [Variant(kind, "Dot") for kind in ("Shape", "OrdersStatus", "PostsStatus")]
         assert_reads_back(app, values, literal=True)
 
@@ -108,13 +105,8 @@ def test_variants_of_the_same_name_read_back(tmp_path):
 def test_the_usual_output_is_still_json_and_its_strings_are_no_code(tmp_path):
     row = {fragment: [fragment] for fragment in FRAGMENTS}
     assert json.loads(inert_text(row)) == row
-    with open_app(tmp_path, "2028") as app:
+    with open_app(tmp_path) as app:
         assert_reads_back(app, [row, Variant("Shape", "Pair", ("shapes.len", "{0}"))])
-
-
-def test_an_older_edition_rejects_the_pasted_escapes(tmp_path):
-    with open_app(tmp_path, None) as app, pytest.raises(AssertionError, match="with --literal"):
-        run(app, inert_text(["{0}"]), {}, write=True)
 
 
 def test_a_streamed_file_has_no_literal():

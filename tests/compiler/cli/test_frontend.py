@@ -125,8 +125,8 @@ def test_an_error_handler_leaves_the_404_page_of_an_exported_site(project, cell,
 
 @pytest.mark.slow
 def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
-    cell(f"setting KEY: String [secret]\n{PROGRAM}", edition=None)
-    cell(f'{MANIFEST}[auth]\nsecret = "env:UNSET"\n', "soma.toml", None)
+    cell(f"setting KEY: String [secret]\n{PROGRAM}")
+    cell(f'{MANIFEST}[auth]\nsecret = "env:UNSET"\n', "soma.toml")
     assert soma("check", "app.cell").code == 0
     assert soma("openapi", "app.cell", "-o", "api.json").code == 0
     assert "/api/cards" in json.loads((tmp_path / "api.json").read_text())["paths"]

@@ -54,7 +54,7 @@ cell Notes { memory { notes: Map<String, String> [persistent] } }
 def shop(tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
     (folder / "shop.cell").write_text(PROGRAM)
-    (folder / "soma.toml").write_text('[package]\nedition = "2027"\n[auth]\nkeys = "file:keys"\n')
+    (folder / "soma.toml").write_text('[auth]\nkeys = "file:keys"\n')
     keys = {}
     for role in ("operator", "clerk"):
         command = ["auth", "new", role, "--role", role, "--keys", "keys"]
@@ -143,7 +143,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
     ],
 )
 def test_eval_can_access_only_memory(code, reason):
-    request = {"code": code, "cell": "", "write": False, "variables": [], "edition": "2027"}
+    request = {"code": code, "cell": "", "write": False, "variables": []}
     with pytest.raises(Rejected, match=reason.replace("()", r"\(\)")):
         compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
 
@@ -152,7 +152,7 @@ def test_eval_can_access_only_memory(code, reason):
 @pytest.mark.soak
 def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp_path):
     source = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.len } }"
-    assert soma("build", cell(source, edition=None), *flags).code == 0
+    assert soma("build", cell(source), *flags).code == 0
     server = Server(python_module("app"), tmp_path / "dist", tmp_path / "data")
     try:
         address = server.bus

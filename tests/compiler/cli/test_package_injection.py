@@ -67,8 +67,8 @@ def built(soma, cell, tmp_path: Path) -> Path:
     """Build the hostile program, with a hostile file name and manifest, into `dist`."""
     manifest = "[package]\nname = " + json.dumps('x"]\n' + CODE) + "\n"
     manifest += 'version = "1.0"\ndescription = ' + json.dumps('"""\n' + CODE) + "\n"
-    cell(manifest, "soma.toml", edition=None)
-    path = cell(nasty_program(), "a'b\"; c.cell", edition=None)
+    cell(manifest, "soma.toml")
+    path = cell(nasty_program(), "a'b\"; c.cell")
     done = soma("build", path, "-o", "dist")
     assert done.code == 0, done.err
     return tmp_path / "dist"
@@ -89,14 +89,14 @@ def test_the_package_is_data_and_plain_python(built: Path) -> None:
 
 
 def test_hostile_strings_round_trip(soma, cell, tmp_path: Path) -> None:
-    done = soma("run", cell(nasty_program(), edition=None))
+    done = soma("run", cell(nasty_program()))
     assert done.code == 0, done.err
     assert json.loads(done.out) == sorted(STRINGS, key=lambda s: s.encode())
     assert not (tmp_path / "PWNED").exists()
 
 
 def test_hostile_strings_are_stored_verbatim(soma, cell, tmp_path: Path) -> None:
-    assert soma("run", cell(nasty_program(), edition=None)).code == 0
+    assert soma("run", cell(nasty_program())).code == 0
     (database,) = (tmp_path / ".soma_data").glob("*.db")
     with sqlite3.connect(database) as connection:
         tables = [row[0] for row in connection.execute("SELECT name FROM sqlite_master")]

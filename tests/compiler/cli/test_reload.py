@@ -46,9 +46,9 @@ def project(tmp_path, monkeypatch):
     Path("app.cell").write_text("use lib")
 
 
-@pytest.mark.parametrize("edition", ["", 'edition = "2027"', 'edition = "2028"'])
-def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
-    Path("soma.toml").write_text(f'[package]\nname = "shop"\n{edition}')
+@pytest.mark.parametrize("warned", ["", "on g(n: Int) { n // 2\n }"])
+def test_a_reload_checks_compiles_and_warns_once(warned, monkeypatch, capsys):
+    Path("soma.toml").write_text('[package]\nname = "shop"\n')
     server = InProcessServer()
     reloader = Reloader("app.cell", ["app.cell"], server, partial(serve._serve, "app.cell"))
     files = reloader.reload()
@@ -56,8 +56,7 @@ def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
     compilations = Mock(wraps=compile_pipeline._compilation)
     monkeypatch.setattr(passes, "Checker", checks)
     monkeypatch.setattr(compile_pipeline, "_compilation", compilations)
-    repeated = "" if edition else "on f() { 2 }"
-    Path("lib/new.cell").write_text(f"cell New {{ on f() {{ 1 }} {repeated} }}")
+    Path("lib/new.cell").write_text(f"cell New {{ on f() {{ 1 }} {warned} }}")
     server.started.reset_mock()
 
     reloader.reload(files.changed())
@@ -66,7 +65,7 @@ def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
     assert "New" in server.started.call_args.args[0].evidence
     printed = capsys.readouterr().err
     assert "lib/new.cell changed: restarting" in printed
-    assert printed.count("warning") == (1 if repeated else 0)
+    assert printed.count("warning") == (1 if warned else 0)
 
 
 def test_a_watcher_reuses_cells_without_a_cache_on_disk():

@@ -171,7 +171,7 @@ def test_a_package_obeys_constraints_that_only_a_newer_version_has(
 
 @pytest.fixture
 def dist(soma, cell, tmp_path):
-    assert soma("build", cell(COUNTER, edition=None), "-o", "dist").code == 0
+    assert soma("build", cell(COUNTER), "-o", "dist").code == 0
     return tmp_path / "dist"
 
 
@@ -211,7 +211,7 @@ def test_minimal_runtime_supports_admin_commands(dist, soma, tmp_path):
         server.stop()
 
 
-def test_package_with_an_edition_migrates_older_data(dist, soma, cell, tmp_path):
+def test_a_package_migrates_older_data(dist, soma, cell, tmp_path):
     def bump():
         server = Server(python_module("app"), dist, tmp_path / "data")
         try:
@@ -220,7 +220,6 @@ def test_package_with_an_edition_migrates_older_data(dist, soma, cell, tmp_path)
             assert server.stop() == 0
 
     assert bump() == 1
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"\n')
     migration = "migrate 1 { convert counts(n: Int) { n * 10 } }\n    on bump"
     assert soma("build", cell(COUNTER.replace("on bump", migration)), "-o", "dist").code == 0
     assert bump() == 11

@@ -55,18 +55,18 @@ def shop(cell):
 
 
 def spec_of(source):
-    return compile_text(source, edition=edition)
+    return compile_text(source)
 
 
 def value_of(declared, expression="X", **options):
     source = f"{TYPES}setting X: {declared}\ncell A {{ on f() {{ {expression} }} }}"
-    assert not problems(source, edition)
-    with open_app(spec_of(source, edition), None, **options) as app:
+    assert not problems(source)
+    with open_app(spec_of(source), None, **options) as app:
         return app.A.f()
 
 
 def problems(source):
-    loaded = load_text(source, edition=edition)
+    loaded = load_text(source)
     found = loaded.diagnostics or check(loaded.program, Manifest())
     return [f"{one.severity.name} {one.code}" for one in found if one.severity.name != "NOTE"]
 
@@ -102,14 +102,11 @@ def test_a_variable_is_read_as_its_type(declared, word, value, monkeypatch):
     assert repr(value_of(declared)) == repr(value)
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
-def test_every_edition_has_settings(edition, monkeypatch):
-    assert value_of("Int [le(N)] = N\nconst N = 2", '[1] |> map(x => "{x + X} {X}")', edition) == [
-        "3 2"
-    ]
-    assert value_of("Bool = true", "if X { 1 } else { 2 }", edition) == 1
+def test_a_setting_is_used_like_a_constant(monkeypatch):
+    assert value_of("Int [le(N)] = N\nconst N = 2", '[1] |> map(x => "{x + X} {X}")') == ["3 2"]
+    assert value_of("Bool = true", "if X { 1 } else { 2 }") == 1
     monkeypatch.setenv("X", "trial")
-    assert value_of("Mode = Mode.Live", "X == Trial", edition) is True
+    assert value_of("Mode = Mode.Live", "X == Trial") is True
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -243,20 +240,15 @@ def test_misuse_is_an_error(source, code):
     assert f"ERROR {code}" in problems(f"setting X: Int = 1\n{source}")
 
 
-@pytest.mark.parametrize(
-    ("edition", "level"), [(None, "WARNING"), ("2027", "WARNING"), ("2028", "ERROR")]
-)
 @pytest.mark.parametrize("value", ["key", "_key()", "KEY"])
-def test_an_unset_variable_is_not_formatted(edition, level, value):
+def test_an_unset_variable_is_not_formatted(value):
     source = (
         'setting KEY: String?\ncell A { on _key() { env("K") } on f() { let key = env("K")\n%s } }'
     )
     for use in (f'"Bearer {{{value}}}"', f"to_string({value})"):
-        assert f"{level} A455" in problems(source % use, edition)
-        assert f"{level} A455" not in problems(
-            source % f'require {value} != () else "no"\n{use}', edition
-        )
-    assert problems(source % '"Bearer " + key', edition)
+        assert "ERROR A455" in problems(source % use)
+        assert "ERROR A455" not in problems(source % f'require {value} != () else "no"\n{use}')
+    assert problems(source % '"Bearer " + key')
 
 
 @pytest.mark.slow
@@ -310,7 +302,7 @@ def test_deployment_files_and_documentation_list_them():
 
 
 def test_eval_reads_settings_but_no_secret():
-    request = {"sources": {"app.cell": SHOP}, "cells": ["Shop"], "cell": "", "edition": "2028"}
+    request = {"sources": {"app.cell": SHOP}, "cells": ["Shop"], "cell": ""}
     request |= {"variables": [], "write": False, "runtime": "somart"}
     assert compile_code({**request, "code": "FEE"})["python"].count('read("FEE")') == 3
     with pytest.raises(Rejected, match="PAY_KEY is secret"):

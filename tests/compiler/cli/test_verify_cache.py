@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from somac.cli.pipeline import result_cache
-from somac.cli.source_commands.check import check_program
 from somac.cli.verify_commands import verify
 from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.cli.verify_commands.verify_progress import RunMonitor
@@ -81,17 +80,6 @@ def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     assert len(run.mistakes) == 1
     assert "`soma check` finds 1 error in app.cell: " in run.mistakes[0]
     assert "transitoin" in run.mistakes[0]
-
-
-def test_without_an_edition_stderr_qualifies_the_specified_results(program, capsys) -> None:
-    program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
-    assert verify_files(["app.cell"], Wanted()) == 0
-    assert "only with --strict" in capsys.readouterr().err
-    program.write_text(PROGRAM.replace("on f", 'scale { memory: "1Gi" } on f'), "utf-8")
-    assert check_program("app.cell") == 0
-    out, err = capsys.readouterr()
-    assert "✓ budget proven" in out
-    assert "is an estimate" in err
 
 
 @pytest.mark.slow

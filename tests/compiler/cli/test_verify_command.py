@@ -6,7 +6,6 @@ import json
 import os
 import pty
 import subprocess
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -16,11 +15,6 @@ from tests.support.commands import SOMA
 MACHINE = 'cell A { state m { a -> b } on f() { transition(1, "b") } }'
 CLEAN = MACHINE.replace("a -> b", "a -> b { guard { true } }")
 PACKAGE = '[package]\nname = "app"\n'
-
-
-@pytest.fixture
-def cell(cell):
-    return partial(cell, edition=None)
 
 
 @pytest.mark.slow
@@ -154,8 +148,8 @@ def test_colors_only_on_a_terminal(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("--full",)])
-def test_edition_2028_prints_the_same_report_in_a_pipe(soma, cell, tmp_path, options) -> None:
-    cell(f'{PACKAGE}edition = "2028"\n[verify]\nnever = ["b"]\n', "soma.toml")
+def test_the_report_is_the_same_in_a_pipe(soma, cell, tmp_path, options) -> None:
+    cell(f'{PACKAGE}[verify]\nnever = ["b"]\n', "soma.toml")
     piped = soma("verify", cell(MACHINE), *options)
     reader, terminal = pty.openpty()
     command = [*SOMA, "verify", "app.cell", *options]

@@ -37,7 +37,7 @@ TRIPS = """cell Trips {
 
 def serving(folder, source):
     key = write_program(folder)
-    (folder / "soma.toml").write_text(MANIFEST.replace("[auth]", 'edition = "2028"\n[auth]'))
+    (folder / "soma.toml").write_text(MANIFEST)
     (folder / "app.cell").write_text(source)
     command = [*SOMA, "serve", "app.cell", "--dashboard-behind-proxy"]
     running = Server(command, folder, folder / "data")

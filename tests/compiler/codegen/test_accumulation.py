@@ -9,7 +9,6 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine, ops
 
-EDITIONS = [None, "2027", "2028"]
 ITERATIONS = 200
 LOOPS = {
     "push": ("list()", "acc = push(acc, i)"),
@@ -23,7 +22,7 @@ LOOPS = {
 }
 
 
-def app_of(start, step, edition):
+def app_of(start, step):
     text = f"""cell A {{
         on run(n: Int, piece: String) {{
             let acc = {start}
@@ -31,7 +30,7 @@ def app_of(start, step, edition):
             acc
         }}
     }}"""
-    generated = generate(load_text(text, edition=edition).program, Manifest(), runtime="somart")
+    generated = generate(load_text(text).program, Manifest(), runtime="somart")
     return App(load_in_memory(generated), StandaloneEngine())
 
 
@@ -62,30 +61,29 @@ def copied_items(app):
     return copied
 
 
-@pytest.mark.parametrize("edition", EDITIONS)
 @pytest.mark.parametrize("name", LOOPS)
-def test_accumulation_is_linear(name, edition):
-    with app_of(*LOOPS[name], edition) as app:
+def test_accumulation_is_linear(name):
+    with app_of(*LOOPS[name]) as app:
         assert copied_items(app) <= ITERATIONS
 
 
 def test_an_aliased_list_is_copied():
-    with app_of("list()", "let before = acc  acc = push(acc, len(before))", "2028") as app:
+    with app_of("list()", "let before = acc  acc = push(acc, len(before))") as app:
         assert copied_items(app) > ITERATIONS**2 / 4
 
 
-def test_values_of_other_types_keep_their_meaning_without_an_edition():
-    with app_of("piece", "acc += piece", None) as app:
+def test_values_of_other_types_keep_their_meaning():
+    with app_of("piece", "acc += piece") as app:
         assert app.A.run(2, 5) == 15
     with (
-        app_of('""', "acc = acc + piece", None) as app,
+        app_of('""', "acc = acc + piece") as app,
         pytest.raises(SomaError, match="cannot add String and Int"),
     ):
         app.A.run(1, 5)
-    with app_of("map(piece, n)", 'acc = with(acc, "k", i)', None) as app:
+    with app_of("map(piece, n)", 'acc = with(acc, "k", i)') as app:
         assert app.A.run(2, "p") == {"p": 2, "k": 1}
     with (
-        app_of("map(piece, x => x)", 'acc = with(acc, "k", i)', None) as app,
+        app_of("map(piece, x => x)", 'acc = with(acc, "k", i)') as app,
         pytest.raises(SomaError, match="with expects"),
     ):
         app.A.run(1, [1])

@@ -46,12 +46,12 @@ def test_the_rules_agree_with_the_checker_on_the_examples_and_starters():
 
 
 @pytest.mark.parametrize(
-    ("edition", "validated", "expected"),
-    [("2028", True, STRING), ("2028", False, ANY), ("2027", True, ANY)],
+    ("validated", "expected"),
+    [(True, STRING), (False, ANY)],
 )
-def test_a_declared_type_is_used_only_where_it_is_enforced(edition, validated, expected):
+def test_a_declared_type_is_used_only_where_it_is_enforced(validated, expected):
     text = "cell type User { name: String } cell A { on f(user: User) { user.name } }"
-    [routine] = inference(load_text(text, edition=edition).program, validated).routines
+    [routine] = inference(load_text(text).program, validated).routines
     assert routine.result == expected
 
 

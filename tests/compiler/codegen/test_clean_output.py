@@ -49,12 +49,11 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for path in sorted(CASES.glob("*/*.cell"))[::EVERY]:
         name = re.sub(r"\W", "_", f"p_{path.parent.name}_{path.stem}")
         written += write_package(path, folder / name)
-    for edition, key in (("2027", "String"), ("2028", "Int")):
-        rng, source = Random(edition), tmp_path_factory.mktemp("queries") / "app.cell"
+    for key in ("String", "Int"):
+        rng, source = Random(key), tmp_path_factory.mktemp("queries") / "app.cell"
         handlers = [RandomQuery(rng).handlers(f"q{at}", rng.choice(FORMS)) for at in range(50)]
         source.write_text(program_text(handlers, key), "utf-8")
-        source.with_name("soma.toml").write_text(f'edition = "{edition}"', "utf-8")
-        assert write_package(source, folder / f"p_queries_{edition}")
+        assert write_package(source, folder / f"p_queries_{key.lower()}")
     assert written >= MODULES_AT_LEAST
     return folder
 

@@ -26,7 +26,7 @@ PROGRAMS = {
 
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_it_compiles_and_runs(name: str) -> None:
-    spec = compile_text(PROGRAMS[name], edition=None)
+    spec = compile_text(PROGRAMS[name])
     with App(spec, StandaloneEngine(None)) as app:
         assert app.call("A", "f", []) == 1
 
@@ -38,19 +38,19 @@ def test_an_oversized_range() -> None:
 
 def test_a_loop_over_a_range_builds_no_list() -> None:
     source = "cell A { on f(n: Int) { for i in range(0, n) { if i == 3 { return i } } } }"
-    spec = compile_text(source, edition=None)
+    spec = compile_text(source)
     with App(spec, StandaloneEngine(None)) as app:
         assert app.call("A", "f", [2**63]) == 3
 
 
 def test_an_oversized_range_in_batches() -> None:
-    spec = compile_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }", edition=None)
+    spec = compile_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }")
     with App(spec, StandaloneEngine(None)) as app, pytest.raises(SomaError, match="more items"):
         app.call("A", "f", [2**63])
 
 
 def test_the_last_duplicate_scale_key_wins() -> None:
-    spec = compile_text(PROGRAMS["a scale key twice"], edition=None)
+    spec = compile_text(PROGRAMS["a scale key twice"])
     scale = spec.cells[0].soma_scale
     assert scale is not None
     assert scale.replicas == 3

@@ -7,16 +7,13 @@ import pytest
 from somac.codegen import generate
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 SLOT = "memory { s: Map<String, Int> [ephemeral] }"
 
 
-def body(statements: str, edition: str | None = LATEST) -> str:
+def body(statements: str) -> str:
     """The Python of a handler `f(a, b)` with these statements, without its first lines."""
-    loaded = load_text(
-        f"cell A {{ {SLOT} on f(a: Any, b: Any) {{ {statements} }} }}", edition=edition
-    )
+    loaded = load_text(f"cell A {{ {SLOT} on f(a: Any, b: Any) {{ {statements} }} }}")
     assert loaded.program is not None, loaded.diagnostics
     module = generate(loaded.program, Manifest()).modules[1].text
     return module[module.index("def f(") :].split('"""', 2)[2]
@@ -64,8 +61,8 @@ def test_failures_are_raised() -> None:
 
 
 def test_unused_variables_are_marked() -> None:
-    assert "_x = " in body("let x = len(s.keys) if a { nowhere(1) print(x) }", edition=None)
-    assert "x += 1" not in body("x += 1", edition=None)
+    assert "_x = " in body("let x = len(s.keys) if a { nowhere(1) print(x) }")
+    assert "x += 1" not in body("x += 1")
 
 
 def test_nested_patterns_look_up_by_key() -> None:

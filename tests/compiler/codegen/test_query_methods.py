@@ -28,7 +28,7 @@ cell A {
 
 
 def generated(body):
-    program = load_program(PROGRAM % body, edition)
+    program = load_program(PROGRAM % body)
     return generate(program, Manifest(), runtime="somart")
 
 
@@ -41,7 +41,6 @@ def result_of(spec, argument):
     return trio.run(main)
 
 
-@pytest.mark.parametrize("edition", [None, "2028"])
 @pytest.mark.parametrize(
     ("body", "expected"),
     [
@@ -57,8 +56,8 @@ def result_of(spec, argument):
         ),
     ],
 )
-def test_a_query_shares_variables_and_control_flow_with_its_handler(body, expected, edition):
-    assert result_of(load_in_memory(generated(body, edition)), 0) == expected
+def test_a_query_shares_variables_and_control_flow_with_its_handler(body, expected):
+    assert result_of(load_in_memory(generated(body)), 0) == expected
 
 
 def test_an_argument_of_a_stage_can_return_from_the_handler():
@@ -75,7 +74,7 @@ def test_a_variable_without_a_value_fails_only_if_a_row_needs_it():
 @pytest.mark.parametrize("limit", ["k", "idiv(1, len(k))"])
 def test_an_error_in_building_a_query_is_one_frame_of_its_handler(limit):
     body = f"rows.values |> filter(r => r.n == 1) |> take({limit})"
-    spec = load_in_memory(generated(body, "2027"))
+    spec = load_in_memory(generated(body))
     with pytest.raises(SomaError) as raised:
         result_of(spec, [])
     [(at, handler)] = call_stack(raised.value, spec.source_map)

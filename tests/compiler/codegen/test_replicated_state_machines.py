@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from somart.core.backends.placement import placements_of, strong_tables_of
-from somart.core.base.editions import LATEST
 from somart.core.txn.program import ProgramSpec
 from tests.support.programs import compile_text
 
@@ -18,8 +17,8 @@ cell Desk {
 """
 
 
-def compiled(scale: str, edition: str | None = LATEST) -> ProgramSpec:
-    return compile_text(TEXT % scale, path="desk.cell", edition=edition)
+def compiled(scale: str) -> ProgramSpec:
+    return compile_text(TEXT % scale, path="desk.cell")
 
 
 @pytest.mark.parametrize("consistency", ["strong", "eventual", "causal"])
@@ -31,4 +30,4 @@ def test_a_machine_of_a_cell_with_scale_is_shared(consistency: str) -> None:
 
 
 def test_a_machine_without_scale_is_local() -> None:
-    assert not compiled("", edition=None).cells[0].soma_machines["ticket"].shared
+    assert not compiled("").cells[0].soma_machines["ticket"].shared

@@ -6,7 +6,7 @@ from tests.support.programs import compile_text
 
 
 def told(source, name="f"):
-    spec = compile_text(source, edition=edition)
+    spec = compile_text(source)
     info = spec.cells[0].soma_handlers[name]
     return info.returns, info.responses
 
@@ -31,7 +31,7 @@ def told(source, name="f"):
     ],
 )
 def test_response_types(source, expected):
-    assert told(f"cell A {{ {source} }}", edition=None) == expected
+    assert told(f"cell A {{ {source} }}") == expected
 
 
 def test_a_transition_may_be_rejected():

@@ -9,12 +9,11 @@ import pytest
 from somac.codegen import generate
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
-def signature(source: str, name: str, edition: str | None = LATEST) -> str:
+def signature(source: str, name: str) -> str:
     """Return the parameter list of a generated method."""
-    program = load_text(source, edition=edition).program
+    program = load_text(source).program
     assert program is not None
     text = generate(program, Manifest()).modules[1].text
     found = re.search(rf"def {name}\(self(?:, )?(.*)\) -> Value:", text)
@@ -59,4 +58,4 @@ def test_argument_types_of_internal_calls(body, call, written):
     source = (
         f"cell A {{ on f(n: Int) {{ {body} }} on g(n: Int) {{ {call} }} on h() {{ random(5) }} }}"
     )
-    assert signature(source, "f", edition=None) == f"n: {written}"
+    assert signature(source, "f") == f"n: {written}"

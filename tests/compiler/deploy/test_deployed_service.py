@@ -45,7 +45,7 @@ def test_image_runs_as_any_user_with_one_writable_directory(
     root = Path("/var/tmp") / f"soma-{os.getpid()}"  # other users cannot enter tmp_path
     root.mkdir()
     program = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.set(1, 1)  n.len } }"
-    build(program, tmp_path, MANIFEST, "vendored", edition=None)
+    build(program, tmp_path, MANIFEST, "vendored")
     assert run_command(["deploy", "docker", str(tmp_path / "nodes.cell")]) == 0
     try:
         image = Image(tmp_path / "Dockerfile", root)
@@ -107,8 +107,7 @@ class Clients(threading.Thread):
 
 def test_an_upgrade_of_the_stateful_set_loses_nothing(tmp_path: Path, network: Network) -> None:
     old, new = (
-        build(PROGRAM.replace("VERSION", str(n)), tmp_path / f"v{n}", MANIFEST, edition=None)
-        for n in (1, 2)
+        build(PROGRAM.replace("VERSION", str(n)), tmp_path / f"v{n}", MANIFEST) for n in (1, 2)
     )
     assert run_command(["deploy", "kubernetes", str(tmp_path / "v1" / "nodes.cell")]) == 0
     cluster = StatefulSet(tmp_path / "v1", tmp_path / "pods", network)

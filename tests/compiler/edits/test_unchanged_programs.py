@@ -117,7 +117,7 @@ def test_moved_code_is_reused_and_reports_its_new_lines():
 def test_eval_lowers_only_the_cell_of_its_code():
     sources = {name: FILES[name] for name in ("main.cell", "stock.cell")}
     request = {"code": "items.len", "cell": "", "write": False, "variables": [], "cells": []}
-    request |= {"sources": sources, "edition": "2028", "runtime": "somart"}
+    request |= {"sources": sources, "runtime": "somart"}
     with lowered_cells() as cells:
         assert "_soma_eval" in eval_compiler.compile_code(request)["python"]
     assert [cell.name for cell in cells] == ["Stock"]

@@ -23,10 +23,9 @@ def value_in(cell):
 
 
 def loaded(code):
-    return load_text(PROGRAM % code, edition=edition).program
+    return load_text(PROGRAM % code).program
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
 @pytest.mark.parametrize(
     "code",
     [
@@ -40,10 +39,10 @@ def loaded(code):
         "if xs == [] { 1 } else if true { 2 } else { xs |> len }",
     ],
 )
-def test_a_pipe_becomes_a_call_that_prints_as_written(code, edition):
-    value = value_in(loaded(code, edition).cells[0])
+def test_a_pipe_becomes_a_call_that_prints_as_written(code):
+    value = value_in(loaded(code).cells[0])
     assert not [node for node in walk(value) if isinstance(node, n.Pipe)]
-    written = value_in(parse(Source("a.cell", PROGRAM % code), edition=edition).module)
+    written = value_in(parse(Source("a.cell", PROGRAM % code)).module)
     assert expr_text(value) == expr_text(written)
 
 

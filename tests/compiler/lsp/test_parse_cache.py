@@ -25,9 +25,9 @@ def parsed(monkeypatch):
     """The names of the files that were parsed."""
     names = []
 
-    def counting_parse(source, edition):
+    def counting_parse(source):
         names.append(Path(source.path).name)
-        return parse(source, edition=edition)
+        return parse(source)
 
     monkeypatch.setattr(parse_cache, "parse", counting_parse)
     return names
@@ -64,13 +64,6 @@ def test_a_cached_tree_is_equal_but_shares_no_node(parsed):
     for old, new in zip(walk(first), walk(second), strict=True):
         assert old is not new
         assert (new.span.source, new.span.start) == (source, old.span.start)
-
-
-def test_another_edition_is_parsed_again(parsed):
-    cache, source = ParseCache(), Source("app.cell", "cell A { }")
-    for edition in (None, "2028", "2028"):
-        cache.parse(source, edition)
-    assert len(parsed) == 2
 
 
 def test_the_least_recently_used_file_is_evicted(parsed):

@@ -22,9 +22,9 @@ def cache(tmp_path, monkeypatch):
 def test_only_changed_files_are_parsed(project, monkeypatch, cache):
     parsed = []
 
-    def counted(source, edition):
+    def counted(source):
         parsed.append(source.path)
-        return parse(source, edition=edition)
+        return parse(source)
 
     main = "use a\nuse b\ncell App { on run() { A + B } }"
     assert project.write({"main": main, "a": "const A = 1", "b": "const B = 2"}).run() == 3

@@ -88,11 +88,6 @@ def test_a_qualified_name_has_the_rights_of_the_bare_one(project):
     assert (codes.count("E209"), codes.count("W036")) == (1, 1)
 
 
-def test_an_older_edition_keeps_its_literal_text(project):
-    Path("main.cell").write_text(source('on run() { ["{Shop.tags.len}"] }'))
-    assert project.run() == ["{Shop.tags.len}"]
-
-
 REFERRER = """memory {
         by_key: Map<Int, Int> [persistent, references(_value -> Shop.tags, cascade)]
         by_code: Map<Int, String> [persistent, references(_value -> Shop.tags.code, cascade)]
@@ -267,7 +262,6 @@ def test_eval_links_the_files_as_the_node_does(project):
             "sources": spec.source_map.sources,
             "links": json.loads(json.dumps(spec.file_links)),
             "cells": [cell.soma_name for cell in spec.cells],
-            "edition": spec.edition,
             "runtime": "somart",
         }
     )

@@ -32,7 +32,7 @@ cell type Row {{ id: Int [ge(0)], code: String, due: Int?, level: Level, paid: B
         s.set("{{id}}", {{ id, code, due, level, paid: id > 1, place }})
     }}
 }}"""
-    return load_program(text, edition=edition)
+    return load_program(text)
 
 
 def started(*args, engine=None):
@@ -44,7 +44,7 @@ def started(*args, engine=None):
 
 
 def result(body, helpers=""):
-    with started(f"on f() {{ {body} }} {helpers}", edition) as app:
+    with started(f"on f() {{ {body} }} {helpers}") as app:
         return app.call("A", "f")
 
 
@@ -66,22 +66,21 @@ ORDERS = {
 }
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_declared_types_give_the_order(edition):
+def test_declared_types_give_the_order():
     listed = (f"s.values |> {one}{end}" for one in ORDERS for end in ("", " |> take(9)"))
-    assert result(f"[{', '.join(listed)}]", edition) == [x for x in ORDERS.values() for _ in "ab"]
+    assert result(f"[{', '.join(listed)}]") == [x for x in ORDERS.values() for _ in "ab"]
 
 
 def test_untyped_rows_keep_their_order():
     rows = 'split("10 9", " ") |> map(n => map("n", n))'
-    assert result(f'{rows} |> sort_by("n") |> pluck("n")', edition="2027") == ["9", "10"]
-    assert result('[{ n: 1 }] |> agg("n", "count")', edition="2027") == [{"n": "1", "count": 1}]
+    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["9", "10"]
+    assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": "1", "count": 1}]
 
 
-def test_variants_compare_and_int_groups_keep_their_keys_in_2028():
+def test_variants_compare_and_int_groups_keep_their_keys():
     found = "[Low < High, (High, 1) <= (Low, 2), s.values |> count(r => r.level > Low)]"
-    assert result(found, "2028") == [True, False, 2]
-    assert result('(s.values |> group_by("id")).keys', "2028") == [0, 1, 2, 3]
+    assert result(found) == [True, False, 2]
+    assert result('(s.values |> group_by("id")).keys') == [0, 1, 2, 3]
 
 
 DEFERRED = {
@@ -150,7 +149,7 @@ VERDICTS = {
 
 @pytest.mark.parametrize("body", VERDICTS)
 def test_a_handler_gets_its_verdict(body):
-    found = program(f"on f(n: Int, ids: List<Int>) {{ {body} }}", "2027", ", unique(code)")
+    found = program(f"on f(n: Int, ids: List<Int>) {{ {body} }}", ", unique(code)")
     assert str(cost_verdicts(found)[0].cost) == VERDICTS[body]
 
 
@@ -158,8 +157,7 @@ def test_a_scan_in_a_request_is_a_warning_unless_it_is_acknowledged():
     handlers = 'on f() CALLER { _total() }\n on _total() HELPER { s.values |> sum_by("id") }'
     plain = handlers.replace("CALLER", "").replace("HELPER", "")
     assert codes(plain) == [("A470", 6)]
-    assert not codes(plain, None)
-    assert not codes(plain, "2027", ", capacity(100)")
+    assert not codes(plain, ", capacity(100)")
     assert not codes(plain.replace("on f()", "every 1h"))
     assert not codes(handlers.replace("CALLER", "[scan]").replace("HELPER", ""))
     assert not codes(handlers.replace("CALLER", "").replace("HELPER", "[scan]"))
@@ -173,12 +171,9 @@ def test_a_bounded_handler_needs_a_limit_that_cannot_be_negative():
     assert not codes("on f(n: Int [ge(0)]) [bounded] { s.values |> take(min(n, 9)) }")
 
 
-def test_verify_reports_costs_only_with_an_edition():
-    def lines(edition):
-        return cost_lines(verify([program("on f() { s.keys }", edition)], Manifest(), bool))
-
-    assert lines("2027")[1] == "  A.f grows with the slot s (app.cell:5)"
-    assert not lines(None)
+def test_verify_reports_costs():
+    lines = cost_lines(verify([program("on f() { s.keys }")], Manifest(), bool))
+    assert lines[1] == "  A.f grows with the slot s (app.cell:5)"
 
 
 def test_many_optional_conditions_get_one_index_each():
@@ -190,12 +185,12 @@ def test_many_optional_conditions_get_one_index_each():
 
 
 def test_unique_takes_nested_and_lowercase_fields():
-    with started("", "2027", ", unique(lowercase(code)), unique(place.zip)") as app:
+    with started("", ", unique(lowercase(code)), unique(place.zip)") as app:
         app.call("A", "put", (7, "Ann", {"zip": "z"}))
         for args in [(8, "aNN"), (8, "bob", {"zip": "z"})]:
             with pytest.raises(SomaError, match="another row has the same"):
                 app.call("A", "put", args)
-    wrong = check(program("", "2027", ", unique(lowercase(id), place.zap)"), Manifest())
+    wrong = check(program("", ", unique(lowercase(id), place.zap)"), Manifest())
     assert [one.message for one in wrong if one.code == "W109"] == [
         "unique on 's': `lowercase` takes a String, got Int",
         "unique on 's': Place has no field 'zap'",
@@ -239,10 +234,10 @@ def test_a_cursor_before_a_fixed_key_component_is_bounded(condition, holds, back
     on add(a: Int, b: String, c: Int) {{ m.set((a, b, c), true) }}
     on f() [bounded] {{ m.keys |> filter(k => {condition})
         {"|> reverse()" * backwards} |> take(5) }}"""
-    assert codes(handlers, "2028") == []
+    assert codes(handlers) == []
     names = ("", "a", "a b", "a!", "b", "é", "z")
     keys = [[a, b, c] for a in (-2, -1, 9, 10) for b in names for c in range(3)]
-    with started(handlers, "2028") as app:
+    with started(handlers) as app:
         for key in keys:
             app.call("A", "add", tuple(key))
         assert app.call("A", "f") == sorted(filter(holds, keys), reverse=backwards)[:5]
@@ -278,10 +273,9 @@ def test_a_setting_bounds_a_cost_as_a_parameter_does(declared, body, verdict):
     ],
 )
 def test_hidden_work_fails_the_check_but_still_compiles(handler, properties, tmp_path):
-    loaded = program(handler, "2027", properties)
+    loaded = program(handler, properties)
     [refuted] = [one for one in check(loaded, Manifest()) if one.code.endswith("471")]
     assert refuted.code == "W471"
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"\n')
     for edits, status in [((), 1), (refuted.edits, 0)]:
         (tmp_path / "app.cell").write_text(apply_edits(loaded.source.text, edits))
         assert check_outcome(str(tmp_path / "app.cell"), False)[0].code == status

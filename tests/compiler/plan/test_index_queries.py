@@ -10,11 +10,10 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text
-from somart.core.base.editions import LATEST
 from tests.support.programs import load_program
 
 
-def program(handler: str, edition: str | None = LATEST) -> Program:
+def program(handler: str) -> Program:
     """Wrap a handler in a cell with orders and their state machine."""
     text = f"""cell Shop {{
     memory {{ orders: Map<String, Map> names: Map<String, String> }}
@@ -22,7 +21,7 @@ def program(handler: str, edition: str | None = LATEST) -> Program:
     {handler}
     on fits(o: Map) {{ o.total > 5 }}
 }}"""
-    return load_program(text, edition=edition)
+    return load_program(text)
 
 
 FOUND = {
@@ -61,24 +60,22 @@ NOT_FOUND = [
 
 @pytest.mark.parametrize(("handler", "columns"), FOUND.items())
 def test_an_index_is_found(handler: str, columns: tuple[str, ...]) -> None:
-    assert [plan.index for plan in plans(program(handler, edition=None))] == [columns]
+    assert [plan.index for plan in plans(program(handler))] == [columns]
 
 
 @pytest.mark.parametrize("handler", NOT_FOUND)
 def test_no_index_is_used_where_it_would_change_behavior(handler: str) -> None:
-    assert not any(plan.index for plan in plans(program(handler, edition=None)))
+    assert not any(plan.index for plan in plans(program(handler)))
 
 
 def test_a_line_is_explained() -> None:
-    text = plans_text(
-        program("on f() { orders.values |> count(o => o.open == true) }", edition=None), 4
-    )
+    text = plans_text(program("on f() { orders.values |> count(o => o.open == true) }"), 4)
     assert text.splitlines()[:3] == [
         "app.cell:4  f  orders.values",
         "    counts the rows with open == true without reading them",
         "    using the index of open",
     ]
-    assert plans_text(program("on f() { orders.get(1) }", edition=None), 4).splitlines() == [
+    assert plans_text(program("on f() { orders.get(1) }"), 4).splitlines() == [
         "cost per call:",
         "    Shop.f is bounded: at most 1 row",
     ]
@@ -103,16 +100,12 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
 
 
 def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
-    late = program(
-        "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }", edition=None
-    )
+    late = program("on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }")
     found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
     assert found == [
         "this query scans every row, because `o.customer == c` is not the first condition"
     ]
-    first = program(
-        "on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }", edition=None
-    )
+    first = program("on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }")
     assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
 

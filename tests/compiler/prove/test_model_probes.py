@@ -12,7 +12,6 @@ from somac.prove.symbolic.builtin_calls import Builtins
 from somac.prove.symbolic.execution import Execution
 from somac.prove.symbolic.interpreter import Interpreter
 from somac.prove.symbolic.memory import Memory
-from somac.reference.entries import entries
 from tests.compiler.prove.builtin_probes import (
     DECLARATIONS,
     dynamic_probes,
@@ -37,28 +36,25 @@ def report_of(name):
     return run_probes(*read_probes(name))
 
 
-def compare_builtins(builtins, generators, edition):
+def compare_builtins(builtins, generators):
     """Return the names of the builtins of which some call succeeded."""
     probes = [example_probe(builtin) for builtin in builtins]
     probes += (probe for generate in generators for x in builtins for probe in generate(x))
-    report = run_probes(DECLARATIONS, probes, edition)
+    report = run_probes(DECLARATIONS, probes)
     assert report.disagreements == []
     return {node.name for node in report.in_results if isinstance(node, n.Call)}
 
 
 def test_each_builtin_agrees_with_its_model():
-    called = compare_builtins(PROBED, [dynamic_probes], "2028")
-    deprecated = [x for x in PROBED if x.name not in called and entries()[x.name].is_deprecated]
-    called |= compare_builtins(deprecated, [dynamic_probes], None)
+    called = compare_builtins(PROBED, [dynamic_probes])
     assert [builtin.name for builtin in PROBED if builtin.name not in called] == []
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("edition", ["2028", None])
 @pytest.mark.parametrize("family", dict.fromkeys(builtin.family for builtin in PROBED))
-def test_builtins_agree_for_all_types_and_editions(family, edition):
+def test_builtins_agree_for_all_types(family):
     builtins = [builtin for builtin in PROBED if builtin.family == family]
-    compare_builtins(builtins, [partial(dynamic_probes, is_thorough=True), typed_probes], edition)
+    compare_builtins(builtins, [partial(dynamic_probes, is_thorough=True), typed_probes])
 
 
 @pytest.mark.parametrize("name", ["failures", "policies"])

@@ -24,11 +24,11 @@ POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 
 
 def program_of(body, before=""):
-    return load_program(f"{before} cell C {{ {body} }}", edition=edition)
+    return load_program(f"{before} cell C {{ {body} }}")
 
 
 def proof_of(body, before=""):
-    return prove(program_of(body, edition, before), Manifest())["r"]
+    return prove(program_of(body, before), Manifest())["r"]
 
 
 def proofs_of(path):
@@ -282,10 +282,7 @@ PAIRS = {
 def test_only_the_correct_program_is_proved(name):
     template, right, wrong = PAIRS[name]
     template = template.replace("??", "\0")
-    proofs = [
-        proof_of(template.replace("?", text).replace("\0", "??"), edition=None)
-        for text in (right, wrong)
-    ]
+    proofs = [proof_of(template.replace("?", text).replace("\0", "??")) for text in (right, wrong)]
     assert proofs[0].obstacle is None
     assert not proofs[1].proved
 
@@ -299,12 +296,10 @@ def test_a_default_fills_a_missing_field():
 
 def test_checked_writes_and_validated_input_are_guarantees(tmp_path):
     body = f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-    assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }", edition="2027").proved
+    assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }").proved
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n[serve]\ntypes = "loose"\n')
     manifest, _ = load_manifest(str(tmp_path / "app.cell"))
-    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }", edition=None), manifest)[
-        "r"
-    ].proved
+    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }"), manifest)["r"].proved
 
 
 def test_a_proof_names_its_lemmas_and_assumptions():
@@ -350,9 +345,7 @@ def test_a_failed_induction_shows_the_step_and_its_state():
 
 
 def test_a_construct_that_is_not_modelled_is_named():
-    obstacle = proof_of(
-        f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}", edition=None
-    ).obstacle
+    obstacle = proof_of(f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}").obstacle
     assert obstacle.kind == "unmodelled"
     assert obstacle.message == "`f` may break it"
     span = obstacle.note.span

@@ -1,4 +1,4 @@
-"""Loops, batches, Lists, dates, respelled keys and several processes in edition 2028."""
+"""Loops, batches, Lists, dates, respelled keys and several processes."""
 
 import pytest
 

@@ -32,7 +32,7 @@ from tests.compiler.prove.soundness_trial import run_trial
     "seed", [8677, 9713, 9985], ids=["a rule rejects init", "a job with each ends", "all over ()"]
 )
 def test_the_formulas_admit_rare_steps(seed):
-    assert run_trial(seed, legacy=True).errors == []
+    assert run_trial(seed).errors == []
 
 
 @pytest.mark.slow
@@ -153,7 +153,7 @@ MUTANTS = {
 def test_a_seeded_error_is_caught(name, monkeypatch):
     owner, function, wrong, seed = MUTANTS[name]
     monkeypatch.setattr(owner, function, wrong(getattr(owner, function)))
-    assert any(run_trial(later, legacy=True).errors for later in range(seed, seed + 500))
+    assert any(run_trial(later).errors for later in range(seed, seed + 500))
 
 
 def _unchanged_variables(close):

@@ -35,7 +35,7 @@ LIKE = "on like(id: String, k: Int) { require r.has(id) else no  t.set((id, k), 
 
 
 def program_of(body):
-    return load_program(PROGRAM % body, edition="2027")
+    return load_program(PROGRAM % body)
 
 
 def proof_of(body, cache=None):

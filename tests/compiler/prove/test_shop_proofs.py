@@ -93,9 +93,7 @@ RELATIONS = {
 @pytest.mark.parametrize("price", ["Decimal", "Int"])
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_price_times_a_count(price, change):
-    program = load_text(
-        CART.replace("PRICE", price).replace("CHANGE", change)
-    ).program
+    program = load_text(CART.replace("PRICE", price).replace("CHANGE", change)).program
     assert verdicts_on(program)["r"].verdict == ("proved" if CHANGES[change] else "violated")
 
 

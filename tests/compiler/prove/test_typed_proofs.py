@@ -1,4 +1,4 @@
-"""The prover and the explorer follow declared types and edition 2028."""
+"""The prover and the explorer follow declared types."""
 
 from contextlib import closing
 

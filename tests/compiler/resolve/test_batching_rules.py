@@ -22,9 +22,7 @@ PROGRAM = """cell A {
 
 
 def analysed(text):
-    reads = batched_reads(
-        load_text(PROGRAM.replace("BODY", text), "a.cell").program
-    )
+    reads = batched_reads(load_text(PROGRAM.replace("BODY", text), "a.cell").program)
     body = next(one for one in reads.graph.bodies if one.name == "main")
     return reads, body, reads.resolution.nodes(body)
 

@@ -11,7 +11,6 @@ from somac.eval_compiler import _problems as eval_problems
 from somac.explore.model.slicing import STATES, Slicer
 from somac.frontend.catalogue.builtins import BUILTINS, Builtin, Effect
 from somac.frontend.diagnostics import Severity
-from somac.frontend.editions import under_edition
 from somac.manifest import Manifest
 from somac.prove.memory_model.context import Context
 from somac.resolve import resolve
@@ -154,7 +153,7 @@ def test_indirect_writes_are_documented_and_rejected_as_nondeterministic(call):
     writes = describe_effects(program, body.cell, body.handler)[0]
     assert writes in ("writes ledger", "writes m, ledger")
     (found,) = (one for one in check(program, Manifest()) if one.code[1:] == "190")
-    assert under_edition(found, "2028").severity is Severity.ERROR
+    assert found.severity is Severity.ERROR
 
 
 @pytest.mark.parametrize(

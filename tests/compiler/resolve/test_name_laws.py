@@ -52,12 +52,12 @@ body = st.lists(st.one_of(simple, simple, block), min_size=1, max_size=5).map("\
 @given(body)
 def test_check_reports_every_name_undefined_at_run_time(text: str) -> None:
     program = f"cell A {{ memory {{ slot: Map }} {HANDLERS} on go(p: Int) {{ {text}\n }} }}"
-    foreseen = [line for line in errors(program, edition=None) if NAME_ERROR.search(line)]
-    met = str(run(program, "go", 1, edition=None))
+    foreseen = [line for line in errors(program) if NAME_ERROR.search(line)]
+    met = str(run(program, "go", 1))
     found = NAME_ERROR.search(met) if met.startswith("error: ") else None
     if found is not None and not _depends(found.group(), text):
         few = f"{found.group().partition(': ')[2]}() takes"  # the wording for builtins
-        said = errors(program, edition=None)
+        said = errors(program)
         assert any(found.group() in line or few in line for line in said), (program, met)
     if foreseen:
         assert met.startswith("error: "), (program, foreseen)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import pytest
 
 from somac.frontend.catalogue.builtins import BUILTINS
-from somart.core.base.editions import LATEST
 from tests.compiler.resolve.program_runner import about_termination, errors, refinement_doubts, run
 
 LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
@@ -35,7 +34,7 @@ def handler(name: str, count: int, body: str) -> str:
     return f"on {name}({params}) {{ {body} }}"
 
 
-def reached(name: str, call: str, count: int, edition: str | None = LATEST) -> dict[str, bool]:
+def reached(name: str, call: str, count: int) -> dict[str, bool]:
     """Return whether the call reaches the handler, according to each of the three."""
     go = f"on go() {{ let r = {call.format(name)} r }}"
     too_many = handler(name, count + 1, "0")
@@ -43,22 +42,16 @@ def reached(name: str, call: str, count: int, edition: str | None = LATEST) -> d
     plain = handler(name, count, 'return "reached"')
     wrong = f"E203 {name}() expected"  # the handler's argument count error
     return {
-        "check": any(
-            text.startswith(wrong)
-            for text in errors(f"cell A {{ {too_many} {go} }}", edition=edition)
-        ),
-        "verify": any(
-            "recursive" in text
-            for text in about_termination(f"cell A {{ {circle} }}", edition=edition)
-        ),
-        "run": run(f"cell A {{ {plain} {go} }}", "go", edition=edition) == "reached",
+        "check": any(text.startswith(wrong) for text in errors(f"cell A {{ {too_many} {go} }}")),
+        "verify": any("recursive" in text for text in about_termination(f"cell A {{ {circle} }}")),
+        "run": run(f"cell A {{ {plain} {go} }}", "go") == "reached",
     }
 
 
 @pytest.mark.parametrize("name", [*LEFT_OUT, *LATE])
 def test_handlers_shadow_unsupported_and_late_builtins(name: str) -> None:
     for call, count in CALLS.items():
-        assert reached(name, call, count, edition=None) == {
+        assert reached(name, call, count) == {
             "check": True,
             "verify": True,
             "run": True,
@@ -77,7 +70,7 @@ def test_calls_without_a_lambda_resolve_to_the_handler(name: str) -> None:
 def test_other_builtins_shadow_handlers_given_enough_arguments(name: str) -> None:
     for call, count in CALLS.items():
         expected = count < BUILTINS[name].min_args
-        found = reached(name, call, count, edition=None)
+        found = reached(name, call, count)
         assert found == {"check": expected, "verify": expected, "run": expected}, call
 
 

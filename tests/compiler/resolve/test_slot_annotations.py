@@ -70,7 +70,7 @@ def test_a_pass_sees_an_implied_annotation(soma_on):
             memory {{ rows: Map<String, Int> [persistent, {annotation}] }}
             on large() {{ rows.values |> filter(x => x > 5) |> take(3) }}
         }}"""
-        return soma_on(source, "explain", manifest='[package]\nedition = "2028"').out
+        return soma_on(source, "explain").out
 
     assert "encrypted slot" in explanation("encrypted")
     assert explanation("secret") == explanation("encrypted")

@@ -114,29 +114,28 @@ def test_a_wrong_declaration_is_found(signature, call, offline, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_a_call_that_worked_in_a_release_is_no_error(edition):
+def test_a_call_that_worked_in_a_release_is_no_error():
     trials = []
     for line in RELEASED_CALLS.read_text("utf-8").splitlines():
-        if line.startswith(edition):
-            text, samples = line.removeprefix(f"{edition} ").split(" with ")
+        if not line.startswith("#"):
+            text, samples = line.split(" with ")
             trials += [(Template(text, ""), sample) for sample in samples.split()]
     assert trials
-    assert [trial for trial, is_error in reported(trials, edition).items() if is_error] == []
+    assert [trial for trial, is_error in reported(trials).items() if is_error] == []
 
 
 @pytest.mark.parametrize(
-    ("handler", "edition"),
+    "handler",
     [
-        ("on f(text: String) { str_at(text, len(text) / 2) }", "2028"),
-        ("on f(ms: Int) { format_time(ms / 2) }", "2028"),
-        ('on f(at: Float) { str_at("a", at) }', "2027"),
-        ("on _f<T>(value: T, rows: List<T>) { escape_html(value) + to_csv(rows) }", "2028"),
-        ("on f(items: List<Int>?) { let g = x => x  map(items, g) }", "2027"),
+        "on f(text: String) { str_at(text, len(text) / 2) }",
+        "on f(ms: Int) { format_time(ms / 2) }",
+        'on f(at: Float) { str_at("a", at) }',
+        "on _f<T>(value: T, rows: List<T>) { escape_html(value) + to_csv(rows) }",
+        "on f(items: List<Int>?) { let g = x => x  map(items, g) }",
     ],
 )
-def test_a_value_that_may_fit_at_run_time_is_accepted(handler, edition):
-    types = infer(load_program(f"cell A {{ {handler} }}", edition))
+def test_a_value_that_may_fit_at_run_time_is_accepted(handler):
+    types = infer(load_program(f"cell A {{ {handler} }}"))
     assert types.mismatches == []
     assert [trap for trap in types.traps if trap.message] == []
 
@@ -194,14 +193,11 @@ def test_the_manual_shows_the_declaration_without_its_leniencies():
     assert len(entries()["random"].signatures) == 3
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
 @pytest.mark.parametrize("call", ["sign_in(user.id)", "issue_token(id)", "sign_out(id)"])
-def test_an_int_as_the_user_is_reported_with_a_way_out(call, edition):
+def test_an_int_as_the_user_is_reported_with_a_way_out(call):
     text = f"cell type User {{ id: Int }}\ncell A {{ on f(user: User, id: Int) {{\n{call} }} }}"
     manifest, _ = parse_manifest(MANIFEST, Path("soma.toml"), "trials")
-    (mismatch,) = (
-        d for d in check(load_program(text, edition), manifest) if d.code in ("A370", "A501")
-    )
+    (mismatch,) = (d for d in check(load_program(text), manifest) if d.code in ("A370", "A501"))
     assert mismatch.span.line == 3
     assert "to_string(…)" in mismatch.fix
     assert mismatch.severity.name == "WARNING"  # the program's other handlers keep working

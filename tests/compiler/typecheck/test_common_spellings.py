@@ -3,7 +3,6 @@
 import pytest
 
 from somac.check import check
-from somac.cli import run_command
 from somac.formatter import format_text
 from somac.manifest import Manifest
 from tests.compiler.typecheck.typed_programs import running
@@ -15,7 +14,7 @@ cell A { on run(last4: String) { %s } on _same(pay: Pay) { pay } }"""
 
 
 def codes(text):
-    return [diagnostic.code for diagnostic in check(load_program(text, edition), Manifest())]
+    return [diagnostic.code for diagnostic in check(load_program(text), Manifest())]
 
 
 def test_commas_may_separate_slots_and_the_formatter_removes_them():
@@ -84,19 +83,6 @@ def test_a_program_that_uses_the_builtin_keeps_it(text, tmp_path, monkeypatch):
     (tmp_path / "page").write_text("the file")
     assert codes(text).count("A304") == 1
     assert running(text).call("A", "run", ["page"]) == "the file"
-
-
-def test_an_older_edition_keeps_the_builtin():
-    assert "A304" in codes('cell A { on load(id: String) { id } on run() { load("a") } }', "2027")
-
-
-def test_an_upgrade_does_not_silently_redirect_a_call(tmp_path, capsys):
-    main, manifest = tmp_path / "app.cell", tmp_path / "soma.toml"
-    main.write_text('cell A { on load(id: String) { id } on run() { load("page.html") } }')
-    manifest.write_text('[package]\nname = "app"\nedition = "2027"\n')
-    run_command(["fix", str(main)])
-    assert "calls the handler here" in "".join(capsys.readouterr())
-    assert "2027" in manifest.read_text()
 
 
 def test_a_constant_keeps_the_builtin():

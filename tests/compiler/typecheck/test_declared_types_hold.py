@@ -7,7 +7,6 @@ import pytest
 from somac.check import check
 from somac.codegen import generate
 from somac.frontend.diagnostics import Severity
-from somac.frontend.text_edits import apply_edits
 from somac.load import load
 from somac.manifest import Manifest
 from somac.typecheck import infer
@@ -39,17 +38,16 @@ cell B { on paid(d: Decimal) { owed.set("b", d / 4) } }
 
 def result(body, head="()", args=()):
     text = PROGRAM % (head, body)
-    assert [error.message for error in rejections(text, edition)] == []
-    with running(text, edition) as app:
+    assert [error.message for error in rejections(text)] == []
+    with running(text) as app:
         return to_json(app.call("A", "f", args)).replace(" ", "")
 
 
-def findings(body, edition, head="(n: Int, s: String?, rows: List<Note>)"):
-    found = check(load_program(PROGRAM % (head, body), edition), Manifest())
+def findings(body, head="(n: Int, s: String?, rows: List<Note>)"):
+    found = check(load_program(PROGRAM % (head, body)), Manifest())
     return [one for one in found if one.kind == "type" or one.code[:3] in ("A44", "A45")]
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
 @pytest.mark.parametrize(
     ("body", "expected"),
     [
@@ -68,26 +66,22 @@ def findings(body, edition, head="(n: Int, s: String?, rows: List<Note>)"):
         ('emit paid(10)\nowed["b"]', '"2.5"'),
     ],
 )
-def test_ints_become_decimals_and_defaults_apply(body, expected, edition):
-    assert result(body, edition) == expected
+def test_ints_become_decimals_and_defaults_apply(body, expected):
+    assert result(body) == expected
 
 
 @pytest.mark.parametrize(
-    ("body", "before", "since"),
+    ("body", "expected"),
     [
-        ("let x: Float = 3\ntype_of(x)", '"Int"', '"Float"'),
-        ("let file = { size: 50 }\n[file.size, opaque(file).size]", "[1,1]", "[50,50]"),
-        ("let m: Map<String, Int> = { keys: 5 }\nm.keys", '["keys"]', '["keys"]'),
-        ('let m: Map<Int, Int> = { "10": 1, "9": 2 }\nm.keys', '["10","9"]', "[9,10]"),
-        ("len(Line { price: 1 })", "3", "2"),
+        ("let x: Float = 3\ntype_of(x)", '"Float"'),
+        ("let file = { size: 50 }\n[file.size, opaque(file).size]", "[50,50]"),
+        ("let m: Map<String, Int> = { keys: 5 }\nm.keys", '["keys"]'),
+        ('let m: Map<Int, Int> = { "10": 1, "9": 2 }\nm.keys', "[9,10]"),
+        ("len(Line { price: 1 })", "2"),
     ],
 )
-def test_meanings_that_edition_2028_changes(body, before, since):
-    assert (result(body, "2027"), result(body)) == (before, since)
-
-
-def test_a_decimal_zero_is_false():
-    assert result("if one() - 1 { 1 } else { 2 }", "2027") == "2"
+def test_values_follow_their_declared_types(body, expected):
+    assert result(body) == expected
 
 
 def test_arithmetic_on_times():
@@ -115,10 +109,9 @@ def test_dynamic_values_are_checked_where_they_enter_typed_code(body, problem):
         result(body)
 
 
-@pytest.mark.parametrize("edition", [None, "2027", "2028"])
-def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version(edition):
+def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version():
     with pytest.raises(SomaError, match="no arm"):
-        result("match x { Low -> 1  High -> 2 }", edition, "(x: Level)", [Variant("Level", "Top")])
+        result("match x { Low -> 1  High -> 2 }", "(x: Level)", [Variant("Level", "Top")])
 
 
 @pytest.mark.parametrize(
@@ -139,9 +132,8 @@ def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version(edition):
         ('notes.set("a", { title: "", due: now_ms() })\nformat_date(rows[0].due ?? 0)', "A450"),
     ],
 )
-def test_a_trap_is_a_warning_and_then_an_error(body, code):
-    for edition, severity in (("2027", Severity.WARNING), ("2028", Severity.ERROR)):
-        assert [(one.code, one.severity) for one in findings(body, edition)] == [(code, severity)]
+def test_a_trap_is_an_error(body, code):
+    assert [(one.code, one.severity) for one in findings(body)] == [(code, Severity.ERROR)]
 
 
 @pytest.mark.parametrize(
@@ -162,10 +154,8 @@ def test_a_trap_is_a_warning_and_then_an_error(body, code):
         "g(n) + 1 } on g(n: Int) -> Int { if n < 0 { return response(404, 0) }\nn",
     ],
 )
-def test_only_edition_2028_rejects(body):
-    assert [one.severity for one in findings(body, "2028")] == [Severity.ERROR]
-    if "utc_now" not in body:
-        assert all(one.severity is Severity.WARNING for one in findings(body, "2027"))
+def test_what_may_be_ill_typed_is_rejected(body):
+    assert [one.severity for one in findings(body)] == [Severity.ERROR]
 
 
 @pytest.mark.parametrize(
@@ -181,19 +171,8 @@ def test_only_edition_2028_rejects(body):
         'later g() } on g() -> Int [outside] { { error: "again" }',
     ],
 )
-def test_edition_2028_accepts(body):
-    assert findings(body, "2028") == []
-
-
-@pytest.mark.parametrize("test", ["n", "!n", "n - 1", "s", "n && s", 'flags["a"]', 'notes["a"]'])
-def test_the_fix_of_a_condition_keeps_its_meaning(test):
-    head, body = "(n: Int, s: String?)", f"if {test} {{ 1 }} else {{ 2 }}"
-    edits = [edit for one in findings(body, "2027", head) for edit in one.edits]
-    fixed = apply_edits(PROGRAM % (head, body), edits)
-    assert rejections(fixed, "2028") == []
-    with running(PROGRAM % (head, body), edition="2027") as old, running(fixed, "2028") as new:
-        for args in ([0, "a"], [1, ""], [2, None], [2, "a"]):
-            assert old.call("A", "f", args) == new.call("A", "f", args)
+def test_what_is_well_typed_is_accepted(body):
+    assert findings(body) == []
 
 
 @pytest.mark.parametrize(
@@ -209,26 +188,23 @@ def test_the_fix_of_a_condition_keeps_its_meaning(test):
     ],
 )
 def test_inferred_results(body, shown):
-    types = infer(
-        load_program(PROGRAM % ("(n: Int, old: Note, change: Patch<Note>)", body), "2028")
-    )
+    types = infer(load_program(PROGRAM % ("(n: Int, old: Note, change: Patch<Note>)", body)))
     (handler,) = (one for one in types.signatures.graph.bodies if one.name == "f")
     assert (str(types.result(handler)), types.mismatches) == (shown, [])
 
 
-@pytest.mark.parametrize("edition", [None, "2028"])
-def test_spreading_an_input_record_suggests_a_patch(edition):
-    (found,) = findings("{ ...old, ...change }", edition, "(old: Note, change: Note)")
+def test_spreading_an_input_record_suggests_a_patch():
+    (found,) = findings("{ ...old, ...change }", "(old: Note, change: Note)")
     assert (found.code, found.severity) == ("A446", Severity.WARNING)
     assert "Patch<Note>" in found.fix
-    assert findings("{ id: 1, ...change }", edition, "(change: Note)") == []
+    assert findings("{ id: 1, ...change }", "(change: Note)") == []
 
 
 @pytest.mark.parametrize(
     "body", ['!flags["a"]', "require 5 else no", "0 } state m { initial: a  a -> b { guard { 5 } }"]
 )
-def test_a_condition_that_failed_before_needs_a_decision(body):
-    assert [(one.code, one.edits) for one in findings(body, "2027")] == [("A440", ())]
+def test_a_condition_that_always_fails_has_no_automatic_fix(body):
+    assert [(one.code, one.edits) for one in findings(body)] == [("A440", ())]
 
 
 def test_stored_lambdas_work_whether_or_not_they_wait():
@@ -254,7 +230,7 @@ cell Users {
 
 
 def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
-    assert rejections(USERS, "2028") == []
+    assert rejections(USERS) == []
     paths = ("/profile", "/created", "/all", "/openapi.json")
     *bodies, api = (one.json() for one in responses(USERS, [("GET", path, None) for path in paths]))
     assert bodies == [{"name": "a"}, {"name": "a"}, [{"name": "a"}]]
@@ -263,9 +239,7 @@ def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
 
 
 def test_generated_python_shows_the_types():
-    texts = {
-        one.filename: one.text for one in generate(load_program(USERS), Manifest()).modules
-    }
+    texts = {one.filename: one.text for one in generate(load_program(USERS), Manifest()).modules}
     assert list(texts) == ["types.py", "_users_base.py", "users.py", "program.py"]
     assert "class User(TypedDict):" in texts["types.py"]
     assert "def older(self, user: User, years: int) -> int:" in texts["users.py"]
@@ -283,9 +257,9 @@ def test_the_examples_pass_strict_mypy(tmp_path, mypy_cache):
 def test_a_response_can_be_the_default_of_a_lookup():
     text = """cell A { memory { m: Map<String, Int> [persistent] }
         on f() -> Int [GET "/f"] { (m.get("a") ?? response(404, "no")) %s } }"""
-    assert not rejections(text % "", "2028")
+    assert not rejections(text % "")
     assert [one.status_code for one in responses(text % "", [("GET", "/f", None)])] == [404]
-    assert [one.code for one in rejections(text % "+ 1", "2028")] == ["A370"]
+    assert [one.code for one in rejections(text % "+ 1")] == ["A370"]
 
 
 @pytest.mark.parametrize("other", ["Int", "String", "DateTime"])
@@ -293,8 +267,8 @@ def test_a_response_can_be_the_default_of_a_lookup():
 def test_a_member_of_a_record_is_rejected_on_a_union_with_a_scalar(other, use):
     text = """cell type Item { count: Int }
         cell A { on f(item: Item, other: %s) { [item, other] |> map(one => one%s) } }"""
-    assert not rejections(text % ("Item", use), "2028")
-    assert rejections(text % (other, use), "2028")
+    assert not rejections(text % ("Item", use))
+    assert rejections(text % (other, use))
 
 
 @pytest.mark.parametrize("key", ["-7", "{n}", "{n + 0}", "{opaque(n)}"])

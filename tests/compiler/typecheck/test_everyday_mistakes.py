@@ -3,7 +3,6 @@
 import pytest
 
 from somac.check import check
-from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
 from tests.compiler.typecheck.typed_programs import LIBRARY, rejections
 from tests.support.programs import load_program
@@ -33,7 +32,6 @@ MISTAKES = {
     "wrong record in a slot": ("loans.set(id, loan)", "loans.set(id, member)"),
     "String for an Int": ('shelf("", 20)', 'shelf("", "20")'),
 }
-REJECTED_WITHOUT_EDITION = ("required field left out", "argument missing", "misspelled handler")
 
 
 def test_the_unmodified_program_has_no_diagnostics():
@@ -49,11 +47,3 @@ def test_a_mistake_gets_one_error_on_its_line(name):
     (error,) = rejections(LIBRARY.replace(right, wrong))
     assert error.span.line == line
     assert error.fix
-
-
-@pytest.mark.parametrize("name", sorted(MISTAKES.keys() - REJECTED_WITHOUT_EDITION)[::4])
-def test_without_an_edition_it_is_only_advice(name):
-    found = check(load_program(LIBRARY.replace(*MISTAKES[name]), None), Manifest())
-    (advice,) = (d for d in found if d.code in ("A341", "A370", "A371", "A372"))
-    assert (advice.severity, advice.counted) == (Severity.WARNING, False)
-    assert all(d.severity is not Severity.ERROR for d in found)

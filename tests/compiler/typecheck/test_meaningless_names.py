@@ -147,12 +147,11 @@ def test_a_computed_name_is_a_field_or_a_wire_name(uses, use, rows):
         assert caught.value.status == 422
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
-def test_an_unknown_name_fails_for_an_empty_slot(edition):
+def test_an_unknown_name_fails_for_an_empty_slot():
     text = """cell type Row { id: Int }
         cell A { memory { rows: Map<Int, Row> }
             on f(name: String) { rows.values |> sort_by(name) } }"""
-    app = running(text, edition)
+    app = running(text)
     assert app.call("A", "f", [""]) == []
     with pytest.raises(SomaError, match='Row has no field "di"'):
         app.call("A", "f", ["di"])
@@ -163,14 +162,13 @@ def test_plain_maps_may_lack_the_field():
     assert app.call("A", "f", [[{"a": 2}, {"a": 1}], "b"]) == [{"a": 2}, {"a": 1}]
 
 
-@pytest.mark.parametrize("edition", ["2027", "2028"])
 @pytest.mark.parametrize("rest", ["", " |> take(5)"])
-def test_an_absent_sort_parameter_keeps_the_order(edition, rest):
+def test_an_absent_sort_parameter_keeps_the_order(rest):
     text = f"""cell type Row {{ id: Int }}
         cell A {{ memory {{ rows: Map<Int, Row> }}
             on add(key: Int, id: Int) {{ rows.set(key, {{ id: id }}) }}
             on f(query: Map) {{ rows.values |> sort_by(query["sort"]){rest} }} }}"""
-    app = running(text, edition)
+    app = running(text)
     app.call("A", "add", [1, 9])
     app.call("A", "add", [2, 8])
     assert app.call("A", "f", [{}]) == [{"id": 9}, {"id": 8}]

@@ -27,11 +27,11 @@ SHOP = """cell Shop {
 def ordered(body, result=""):
     """Return the responses to an order that is too large, to a count, and to a small order."""
     calls = [("POST", "/orders", {"n": 9}), ("GET", "/stored", None), ("POST", "/orders", {"n": 1})]
-    return responses(SHOP % (result, body), calls, edition)
+    return responses(SHOP % (result, body), calls)
 
 
 def codes(body, result=""):
-    return [d.code for d in check(load_program(SHOP % (result, body), edition), Manifest())]
+    return [d.code for d in check(load_program(SHOP % (result, body)), Manifest())]
 
 
 @pytest.mark.parametrize("result", ["", "-> Map"])
@@ -89,38 +89,35 @@ def test_a_handled_failure_commits(body, rows):
 
 
 @pytest.mark.parametrize(
-    ("body", "edition"),
+    "body",
     [
-        ("_pass(n)  n", "2028"),
-        ('delegate("Shop", "_pass", n)  n', "2028"),
-        ('_via(n)  n } on _via(n: Int) { delegate("Shop", "_pass", n)', "2028"),
-        ("let r = _pass(n)  return { r }", "2028"),
-        ("[n] |> map(k => _pass(k))", "2028"),
-        ("[n] |> map(k => _pass(k)?)", "2028"),
-        ("[n] |> map(k => try { _reserve(k) }?) |> len", "2028"),
-        ("[n] |> map(k => try { _reserve(k) }?)", None),
-        ("[n] |> map(k => _attempt(k)?)", "2028"),
-        ("[n] |> map(k => _plain(k)?)", "2028"),
-        ("[_attempt(n)] |> map(r => r?)", "2028"),
-        ("let f = k => try { _reserve(k) }?  [f(n)]", "2028"),
-        ("_apply(k => try { _reserve(k) }?) } on _apply(f: Any) { [f(9)]", "2028"),
-        ("response(201, _pass(n))", "2028"),
-        ("[_pass(n)]", "2028"),
-        ("_pass(n).reserved", "2028"),
-        ("try { _pass(n) }", "2028"),
-        ("let r = _pass(n)  next_id()  r", "2028"),
-        ('let r = _pass(n)  publish("orders", n)  r', "2028"),
-        ("let r = _pass(n)  if n > 5 { return 1 }  r", "2028"),
-        ("let r = _plain(1)  for k in [n, 1] { r = _pass(k) }  r", "2028"),
-        ("_wrap(_pass(n)) } on _wrap(r: Any) { [r]", "2028"),
-        ("_plain(n)?", "2028"),
-        ("try { _reserve(n) }?", "2027"),
-        ("_pass(n)", None),
+        "_pass(n)  n",
+        'delegate("Shop", "_pass", n)  n',
+        '_via(n)  n } on _via(n: Int) { delegate("Shop", "_pass", n)',
+        "let r = _pass(n)  return { r }",
+        "[n] |> map(k => _pass(k))",
+        "[n] |> map(k => _pass(k)?)",
+        "[n] |> map(k => try { _reserve(k) }?) |> len",
+        "[n] |> map(k => _attempt(k)?)",
+        "[n] |> map(k => _plain(k)?)",
+        "[_attempt(n)] |> map(r => r?)",
+        "let f = k => try { _reserve(k) }?  [f(n)]",
+        "_apply(k => try { _reserve(k) }?) } on _apply(f: Any) { [f(9)]",
+        "response(201, _pass(n))",
+        "[_pass(n)]",
+        "_pass(n).reserved",
+        "try { _pass(n) }",
+        "let r = _pass(n)  next_id()  r",
+        'let r = _pass(n)  publish("orders", n)  r',
+        "let r = _pass(n)  if n > 5 { return 1 }  r",
+        "let r = _plain(1)  for k in [n, 1] { r = _pass(k) }  r",
+        "_wrap(_pass(n)) } on _wrap(r: Any) { [r]",
+        "_plain(n)?",
     ],
 )
-def test_an_error_that_still_gives_a_success_gets_a_warning(body, edition):
-    assert ordered(body, edition=edition)[0].status_code == 201
-    assert codes(body, edition=edition) == ["A456"]
+def test_an_error_that_still_gives_a_success_gets_a_warning(body):
+    assert ordered(body)[0].status_code == 201
+    assert codes(body) == ["A456"]
 
 
 @pytest.mark.parametrize("body", ["try { _reserve(n) }?", "_attempt(n)?", "(_pass(n)?).reserved"])
@@ -152,13 +149,12 @@ def test_an_emitter_commits_after_its_receiver_has_left_early():
 
 
 @pytest.mark.parametrize(
-    ("ending", "edition", "is_lost"),
+    ("ending", "is_lost"),
     [
-        ("_pass(9)", "2028", False),
-        ("_pass(9)  next_id()", "2028", True),
-        ("_pass_plain(9)", "2028", True),
-        ("_pass(9)", "2027", True),
-        ("print([9] |> map(k => try { _reserve(k) }?))", "2028", True),
+        ("_pass(9)", False),
+        ("_pass(9)  next_id()", True),
+        ("_pass_plain(9)", True),
+        ("print([9] |> map(k => try { _reserve(k) }?))", True),
     ],
 )
 @pytest.mark.parametrize(
@@ -170,10 +166,10 @@ def test_an_emitter_commits_after_its_receiver_has_left_early():
         "state s { initial: new  new -> open { effect { @ } } }",
     ],
 )
-def test_a_timer_or_an_effect_gets_a_warning_only_if_it_commits(section, ending, edition, is_lost):
+def test_a_timer_or_an_effect_gets_a_warning_only_if_it_commits(section, ending, is_lost):
     section = section.replace("@", ending)
     body = f"n }} {section} on _pass_plain(n: Int) {{ _plain(n)?"
-    assert ("A456" in codes(body, edition=edition)) == is_lost
+    assert ("A456" in codes(body)) == is_lost
 
 
 @pytest.mark.parametrize(

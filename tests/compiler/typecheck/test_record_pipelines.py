@@ -44,8 +44,8 @@ def outcome(app, name, arguments):
 def test_results_and_errors_are_those_of_dynamic_code():
     calls = [[rows, 1, ROW] for rows in ROWS] + [[[ROW], odd, odd] for odd in ODD]
     with (
-        running(program("Row"), edition="2027") as typed,
-        running(program("Any"), edition="2027") as dynamic,
+        running(program("Row")) as typed,
+        running(program("Any")) as dynamic,
     ):
         for name in (f"f{at}" for at in range(len(PIPELINES))):
             assert not outcome(typed, name, calls[0]).startswith("error")

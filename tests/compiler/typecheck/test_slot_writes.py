@@ -1,4 +1,4 @@
-"""With an edition, dynamic values are checked when they are written to a typed slot."""
+"""Dynamic values are checked when they are written to a typed slot."""
 
 import pytest
 
@@ -50,8 +50,3 @@ def test_a_value_that_fits_is_stored_unchanged():
         assert app.call("A", "note", [3]) == [3]
         with pytest.raises(SomaError, match="slot 'log' holds Int: expected Int, got 3"):
             app.call("A", "note", [3.5])
-
-
-def test_without_an_edition_a_slot_stores_anything():
-    with running(PROGRAM, None) as app:
-        assert app.call("A", "put", ["text"]) == "text"

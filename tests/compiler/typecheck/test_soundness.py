@@ -37,7 +37,6 @@ FORMS = {
     "Items": """all_; items.values; [<Item>]; push(<Items>, <Item>); <Items> + <Items>;
         filter(<Items>, x => x.name != <String>); map(<Items>, x => with(x, "count", <Int>));
         sort_by(<Items>, "count"); take(<Items>, <Int>)""",
-    # Edition 2027 trusts `to_int` of a literal, as released programs do. See the last test.
     "Int?": "opt; counts.get(<String>); to_int(s + <String>); <Int>",
     "Item?": """maybe; lookup(<String>); first(<Items>); <Item>;
         find(<Items>, x => x.count == <Int>)""",
@@ -93,6 +92,6 @@ def test_an_accepted_handler_raises_no_type_error(seed):
                 assert type(app.call("A", f"f{number}", arguments)) is int
 
 
-def test_only_edition_2028_treats_a_parsed_literal_as_optional():
+def test_a_parsed_literal_is_optional():
     text = 'cell A { on f() -> Int { to_int("a") } }'
-    assert [bool(rejections(text, edition)) for edition in ("2027", "2028")] == [False, True]
+    assert rejections(text)

@@ -1,4 +1,4 @@
-"""A generated program that passes `check` in edition 2028 raises no type error for any request."""
+"""A generated program that passes `check` raises no type error for any request."""
 
 import random
 from typing import get_args
@@ -25,7 +25,7 @@ def source(routes):
 
 def accepted(routes):
     text = source(routes)
-    starts = {text.rindex("\non f", 0, error.span.start) for error in rejections(text, "2028")}
+    starts = {text.rindex("\non f", 0, error.span.start) for error in rejections(text)}
     return [route for route in routes if text.index(f"\n{route[1]}") not in starts]
 
 
@@ -40,10 +40,10 @@ def assert_no_type_errors(routes):
 
 def test_every_expression_form_and_every_type_is_accepted_and_runs():
     routes = list(handlers(random.Random(0), depth=0, mistakes=0))
-    program = load_program(source(routes), "2028")
-    assert [(one.message, one.span.text) for one in rejections(source(routes), "2028")] == []
+    program = load_program(source(routes))
+    assert [(one.message, one.span.text) for one in rejections(source(routes))] == []
     nodes = [node for cell in program.cells for node in walk(cell)]
-    # Edition 2028 has no percentages, and loading expands rules and turns pipes into calls.
+    # Percentages are errors, and loading expands rules and turns pipes into calls.
     removed = {n.Percent, n.ForRows, n.Pipe}
     assert {*get_args(n.Expr), *get_args(n.Pattern)} - set(map(type, nodes)) == removed
     operators = {node.op for node in nodes if isinstance(node, n.Binary | n.Unary)}
@@ -66,4 +66,4 @@ def test_an_accepted_route_raises_no_type_error(seed):
 @pytest.mark.parametrize("seed", SEEDS[:4])
 def test_the_generated_python_passes_strict_mypy(seed, tmp_path, mypy_cache):
     routes = accepted(list(handlers(random.Random(seed), depth=2, mistakes=0)))
-    assert mypy_findings([load_program(source(routes), "2028")], tmp_path, mypy_cache) == ""
+    assert mypy_findings([load_program(source(routes))], tmp_path, mypy_cache) == ""

@@ -27,10 +27,7 @@ cell A {
 
 
 def messages(body, result=""):
-    return [
-        found.message
-        for found in infer(load_program(PROGRAM % (result, body), edition=edition)).mismatches
-    ]
+    return [found.message for found in infer(load_program(PROGRAM % (result, body))).mismatches]
 
 
 @pytest.mark.parametrize(
@@ -103,7 +100,7 @@ def test_inferred_types(body, shown):
     ],
 )
 def test_correct_or_undeclared_code_gets_no_message(body):
-    assert messages(body, edition="2027") == []
+    assert messages(body) == []
 
 
 @pytest.mark.parametrize(
@@ -150,7 +147,7 @@ def test_correct_or_undeclared_code_gets_no_message(body):
     ],
 )
 def test_one_mistake_gets_one_message(body, part):
-    (message,) = messages(body, edition="2027")
+    (message,) = messages(body)
     assert part in message
 
 
@@ -168,7 +165,7 @@ def test_one_mistake_gets_one_message(body, part):
     ],
 )
 def test_every_return_path_matches_the_declared_result(body, count):
-    assert len(messages(body, "-> Int", edition="2027")) == count
+    assert len(messages(body, "-> Int")) == count
 
 
 @pytest.mark.parametrize(

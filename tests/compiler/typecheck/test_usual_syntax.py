@@ -36,7 +36,7 @@ def value(body):
     text = format_text(PROGRAM % ("", body)).text
     assert format_text(text).text == text
     assert problems(body) == []
-    (response,) = responses(text, [("POST", "/", {"xs": [1, 2]})], "2028")
+    (response,) = responses(text, [("POST", "/", {"xs": [1, 2]})])
     return response.json()["value"] if response.status_code == 200 else response.status_code
 
 
@@ -98,11 +98,6 @@ def test_misuse_is_reported(body, section, message):
     assert message in " ".join(problems(body, section))
 
 
-def test_older_editions_end_a_string_at_its_first_quote():
-    text = 'cell A { on run(x: String) [POST "/"] { "P{x=" + x + "}" } }'
-    assert responses(text, [("POST", "/", {"x": "1"})], None)[0].json() == {"result": "P{x=1}"}
-
-
 def test_the_formatter_keeps_the_declarations():
     text = (
         "use a::b as c\n\ntype Pair<A, B> = Map<A, B> [max_length(2)]\n\n"
@@ -126,9 +121,7 @@ def test_the_formatter_keeps_the_declarations():
     ],
 )
 def test_the_guard_of_a_cell_adds_to_those_of_its_handlers(own, access):
-    program = load_program(
-        f"cell A [role(admin)] {{ on f() {own} {{ _g() }} on _g() {{ 1 }} }}", "2028"
-    )
+    program = load_program(f"cell A [role(admin)] {{ on f() {own} {{ _g() }} on _g() {{ 1 }} }}")
     assert [access_of(program.handlers[name][0][1]) for name in ("f", "_g")] == [access, None]
 
 

@@ -25,9 +25,7 @@ LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 def rejections(text):
     """Return the errors that `check` reports."""
-    return [
-        d for d in check(load_program(text), Manifest()) if d.severity is Severity.ERROR
-    ]
+    return [d for d in check(load_program(text), Manifest()) if d.severity is Severity.ERROR]
 
 
 def running(text):

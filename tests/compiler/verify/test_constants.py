@@ -35,7 +35,7 @@ DROP = 'on drop(id: String) { _go(id, "gone") }'
 
 
 def test_literals_of_all_calls_are_the_targets() -> None:
-    report = report_on(program(PAY, SEND, DROP, GO), edition=None)
+    report = report_on(program(PAY, SEND, DROP, GO))
     assert about(report, "refinement") == [
         "P refinement: handler `_go` ⟶ {gone, paid, sent}",
     ]

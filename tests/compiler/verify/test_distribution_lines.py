@@ -42,9 +42,9 @@ def test_full_capabilities_reproduce_the_papers_report() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("level", "leader"), [("strong", "Raft"), ("eventual", "lowest node ID")])
-def test_an_edition_names_the_real_leader(level, leader):
+def test_the_report_names_the_real_leader(level, leader):
     text = f"cell A {{ scale {{ replicas: 3, consistency: {level} }} every 30s {{ 1 }} }}"
-    report = verify([load_text(text, edition="2027").program], Manifest(), delivers)
+    report = verify([load_text(text).program], Manifest(), delivers)
     assert any(f"(leader = {leader}" in line for line in lines(report))
 
 
@@ -139,9 +139,7 @@ def test_tolerance_fails_for_unreplicated_data(scale: str, behind: str | None) -
 
 @pytest.mark.parametrize("replicas", [50, 5000])
 def test_quorum_arithmetic(replicas: int) -> None:
-    program = load_text(
-        f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}"
-    ).program
+    program = load_text(f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}").program
     assert program is not None
     plan = plan_of(program.cells[0])
     assert 2 * plan.quorum > replicas >= 2 * (plan.quorum - 1)

@@ -231,17 +231,16 @@ def test_another_cell_can_drive_the_only_machine() -> None:
 
 def test_isolation_needs_literal_targets() -> None:
     body = 'on f() { transition(1, "b") }\non g(t: String) { transition(1, t) }'
-    assert about(report_on(machine("a -> b", body), edition=None), "think") == [
+    assert about(report_on(machine("a -> b", body)), "think") == [
         "W NOT think-isolated: handler `g` uses a dynamic (computed) transition target"
         " — safety under adversarial LLM is not proven for this cell"
     ]
 
 
-@pytest.mark.parametrize(("edition", "count"), [("2027", 1), ("2028", 0)])
-def test_edition_2028_does_not_mention_models_without_tools(edition, count) -> None:
+def test_the_report_does_not_mention_models() -> None:
     source = machine("a -> b", 'on f() { transition(1, "b") }')
-    report = verify([load_text(source, edition=edition).program], Manifest(), bool)
-    assert len(about(report, "LLM")) == count
+    report = verify([load_text(source).program], Manifest(), bool)
+    assert about(report, "LLM") == []
 
 
 def test_tools_must_not_perform_transitions() -> None:
@@ -294,7 +293,7 @@ RECURSION = "recursive call without provable decreasing argument"
 )
 def test_termination(body: str, reason: str | None) -> None:
     source = machine("a -> b", body)
-    report = report_on(source, edition=None) if reason == FOR else report_on(source)
+    report = report_on(source)
     if reason is None:
         count = body.count("on ")
         assert about(report, "terminat") == [
@@ -424,9 +423,7 @@ def test_an_unknown_final_state_does_not_make_other_states_final() -> None:
 def test_a_computed_target_in_another_cell_ends_isolation() -> None:
     program = machine("a -> b", 'on f() { transition(1, "b") }')
     foreign = "cell B { on g(t: String) { transition(1, t) } }"
-    found = about(report_on(program + foreign, edition=None), "think-isolated")
+    found = about(report_on(program + foreign), "think-isolated")
     assert found[0].startswith("W NOT think-isolated: handler `B.g` uses a dynamic (computed)")
-    literal = about(
-        report_on(program + 'cell B { on g() { transition(1, "b") } }', edition=None), "isolated"
-    )
+    literal = about(report_on(program + 'cell B { on g() { transition(1, "b") } }'), "isolated")
     assert literal[0].endswith("(2 handlers, 2 literal transitions, 0 dynamic)")

@@ -11,7 +11,6 @@ from somac.load import load_text
 from somac.schedule.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somac.verify.results.report import VerifyReport, status_of, verdict_of
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 
@@ -289,7 +288,6 @@ def test_an_emitted_test_passes_until_the_entity_is_no_longer_stuck(
     files = emitted_tests(report, source.name)
     assert files
     assert not skipped_counterexamples(report)
-    (tmp_path / "soma.toml").write_text(f'[package]\nname = "shop"\nedition = "{LATEST}"\n')
     for name, text in files.items():
         assert "stuck_after" in text
         code, names = f"{text}\n{Path(name).stem}()", {"__file__": str(tmp_path / name)}

@@ -65,7 +65,7 @@ def written(folder, name, pattern="", replacement=""):
             text = re.sub(r"on (update|remove)\(", r"\g<0>req: Request, ", text)
     else:
         text = (ROOT / f"bench/proofs/{name}/main.cell").read_text()
-        (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2027"\n')
+        (folder / "soma.toml").write_text('[package]\nname = "app"\n')
     text, count = re.subn(pattern, replacement, text, count=1)
     assert count == 1
     path = folder / "main.cell"

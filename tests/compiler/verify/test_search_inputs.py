@@ -24,9 +24,7 @@ ADD = "cash.set(id, (cash[id] ?? 0) + 1)"
 
 
 def bank(handlers, rule="for n in cash { n >= 0 }"):
-    return load_text(
-        BANK.replace("HANDLERS", handlers).replace("RULE", rule), edition="2027"
-    ).program
+    return load_text(BANK.replace("HANDLERS", handlers).replace("RULE", rule)).program
 
 
 def finding(program, states=100, **prior):

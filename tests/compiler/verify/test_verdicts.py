@@ -230,15 +230,15 @@ def test_the_business_rules_of_the_examples_are_proved(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("command", "mark", "edition", "code"),
+    ("command", "mark", "code"),
     [
-        ("(pop 2)", "enforced", "2028", 0),
-        (None, "proved", "2027", 0),
-        ("(check-sat", "proved", "2028", 1),
+        ("(pop 2)", "enforced", 0),
+        (None, "proved", 1),
+        ("(check-sat", "proved", 1),
     ],
 )
 def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
-    small_search, monkeypatch, capsys, command, mark, edition, code
+    small_search, monkeypatch, capsys, command, mark, code
 ):
     import z3
 
@@ -253,7 +253,6 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
     if command is None:
         monkeypatch.setitem(sys.modules, "z3", None)
     Path("app.cell").write_text(till(mark=mark))
-    Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"')
     assert invoke(["build", "app.cell", "-o", "dist", "--runtime", "shared"]) == code
     assert ('"no debt" requires a proof' in capsys.readouterr().err) == (mark == "proved")
     assert Path("dist/app").exists() == (code == 0)

@@ -51,7 +51,7 @@ State machine 'Parcel/scale': 4 states, initial 'single'
 
 
 def test_the_worked_example_gets_the_sound_verdict() -> None:
-    report = report_on(PARCEL, PARCEL_TOML, edition=None)
+    report = report_on(PARCEL, PARCEL_TOML)
     assert text_report(report) == WORKED_EXAMPLE
     assert summary_lines(report) == [
         "soma.toml: 3 user-defined properties loaded",
@@ -95,7 +95,7 @@ def test_an_unused_transition_is_located_at_its_declaration() -> None:
 
 
 def test_json_has_the_documented_keys() -> None:
-    text = json_report(report_on(PARCEL, PARCEL_TOML, edition=None))
+    text = json_report(report_on(PARCEL, PARCEL_TOML))
     data = json.loads(text)
     assert [key for key in data if key not in ("cluster", "replicas")] == [
         "notes",
@@ -214,10 +214,10 @@ def test_warnings_are_distinguished_from_failures() -> None:
 
 
 def test_a_certificate_lists_the_proved_properties() -> None:
-    data = summary(report_on(PARCEL, PARCEL_TOML, edition=None))
+    data = summary(report_on(PARCEL, PARCEL_TOML))
     assert data["passed"] is False
     assert data["checks"] == {"pass": 17, "warning": 1, "fail": 0}
     assert [entry["passed"] for entry in data["properties"]] == [True, False, False]
-    wrong = summary(report_on(PARCEL, "[verify]\nevntually = []", edition=None))
+    wrong = summary(report_on(PARCEL, "[verify]\nevntually = []"))
     assert wrong["mistakes"] == ["soma.toml: unknown key `evntually` in [verify]"]
     assert not wrong["passed"]

@@ -1,11 +1,6 @@
-"""Editions, the upgrade by `soma fix`, test blocks and the limits of generated code."""
-
-from pathlib import Path
+"""The meaning of a lone file, test blocks and the limits of generated code."""
 
 import pytest
-
-PLAIN = '[package]\nname = "app"\n'
-EDITION = PLAIN + 'edition = "2027"\n'
 
 
 @pytest.fixture
@@ -13,9 +8,9 @@ def on_main(soma_on, tmp_path, monkeypatch):
     """Return a function that runs a command on `main.cell`, after writing the given files."""
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
 
-    def run(command, text=None, manifest=None):
+    def run(command, text):
         handler = ["run"] if command == "run" else []
-        done = soma_on(text, command, *handler, manifest=manifest, name="main.cell")
+        done = soma_on(text, command, *handler, name="main.cell")
         return done._replace(out=done.out.strip())
 
     return run
@@ -27,50 +22,38 @@ def handler(body, more=""):
 
 INVARIANT = "memory { n: Map<String, Any> invariant n.get(_key) >= 0 }"
 TWO_CELLS = "cell B { on f() { 1 } }\ncell C { on f() { 2 } }\n"
-TRAPS = {
-    "division": (
-        handler("let x = 7  x = x / 2  let y = 9  y /= 1 + 1  [x, y]"),
-        "[3, 4]",
-        "[3.5, 4.5]",
-    ),
-    "untyped division": (
-        handler('from_json("[7, 7.5]") |> map(x => { x /= from_json("2")  x })'),
-        "[3, 3.75]",
-        "[3.5, 3.75]",
-    ),
-    "negation": (handler("let a = true  require !a && false else No  1"), "1", None),
-    "interpolation": (handler('"{who}" + """{who}"""'), "{who}{who}", None),
-    "new builtin": (handler('"{first([1])}"'), "{first([1])}", "1"),
-    "invariant": (handler('n.set("a", "text")  1', INVARIANT), "1", None),
-    "ambiguous call": (handler("f()") + TWO_CELLS, "1", None),
+TWO_SLOTS = "".join(f"cell {name} {{ memory {{ n: Map<String, Int> }} }}\n" for name in "BC")
+
+
+@pytest.mark.parametrize(
+    ("body", "result"),
+    [
+        ("let x = 7  x = x / 2  let y = 9  y /= 1 + 1  [x, y]", "[3.5, 4.5]"),
+        ('from_json("[7, 7.5]") |> map(x => { x /= from_json("2")  x })', "[3.5, 3.75]"),
+        ('"{first([1])}"', "1"),
+    ],
+)
+def test_division_is_exact_and_every_builtin_is_interpolated(on_main, body, result):
+    assert on_main("run", handler(body))[:2] == (0, result)
+
+
+FAILING = {
+    "negation": handler("let a = true  require !a && false else No  1"),
+    "unknown name in a string": handler('"{who}" + """{who}"""'),
+    "invariant that raises": handler('n.set("a", "text")  1', INVARIANT),
+    "ambiguous call": handler("f()") + TWO_CELLS,
 }
 
 
-@pytest.mark.parametrize(("text", "before", "after"), TRAPS.values(), ids=TRAPS)
-def test_an_edition_removes_a_trap_and_fix_keeps_the_meaning(on_main, text, before, after):
-    assert on_main("run", text, EDITION)[:2] == ((1, "") if after is None else (0, after))
-    code, _, warnings = on_main("check", text, PLAIN)
-    assert code == 0
-    assert "warning" in warnings
-    assert on_main("run")[:2] == (0, before)
-    assert on_main("fix")[0] == 0
-    assert 'edition = "2028"' in Path("soma.toml").read_text()
-    assert on_main("check")[0] == 0
-    assert on_main("run")[:2] == (0, before)
+@pytest.mark.parametrize("text", FAILING.values(), ids=FAILING)
+def test_a_trap_gives_no_result(on_main, text):
+    assert on_main("run", text)[:2] == (1, "")
 
 
-def test_fix_changes_nothing_if_the_edition_would_reject_the_program(on_main):
-    slots = "".join(f"cell {name} {{ memory {{ n: Map<String, Int> }} }}\n" for name in "BC")
-    text = handler("let x = 7  x /= 2  n.len") + slots
-    assert "slot 'n' is ambiguous" in on_main("fix", text, PLAIN)[2]
-    assert (Path("main.cell").read_text(), Path("soma.toml").read_text()) == (text, PLAIN)
-    assert on_main("check", text, EDITION)[0] == 1
-
-
-def test_an_unknown_edition_is_rejected(on_main):
-    code, _, errors = on_main("run", handler("1"), PLAIN + 'edition = "2099"\n')
-    assert code == 1
-    assert "unknown edition '2099'" in errors
+def test_an_ambiguous_slot_is_an_error(on_main):
+    done = on_main("check", handler("n.len") + TWO_SLOTS)
+    assert done.code == 1
+    assert "slot 'n' is ambiguous" in done.output
 
 
 SHOP = """cell Shop {
@@ -107,7 +90,7 @@ test "fresh memory" {
 
 
 def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(on_main):
-    code, report, details = on_main("test", SHOP, EDITION)
+    code, report, details = on_main("test", SHOP)
     assert (code, report.splitlines()[1:4]) == (
         1,
         ['  ✓ test "callers"', '  ✓ test "clock"', '  ✗ test "fresh memory" — FAILED'],
