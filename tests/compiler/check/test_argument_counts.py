@@ -207,14 +207,14 @@ def test_method_table_matches_the_runtime(value):
 def test_check_rejects_an_extra_argument(name):
     unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
-    args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
-    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == [
-        *unconfigured,
-        "E203",
-    ]
-    if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
-        text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
-        assert errors(text) == [*unconfigured, "E203"]
+    most = builtin.max_args + (name in ("round", "split", "to_int"))  # these have a second form
+    args = [*["p"] * most, "x => x" if builtin.lambda_only else "p"]
+    if name == "new_form":
+        args[0] = "Row"
+    text = "cell type Row { n: Int } cell A { on f(p: Int) { %s } }"
+    assert errors(text % f"{name}({', '.join(args)})") == [*unconfigured, "E203"]
+    if builtin.pipe and most:  # the pipe supplies one argument
+        assert errors(text % f"p |> {name}({', '.join(args[1:])})") == [*unconfigured, "E203"]
 
 
 @pytest.mark.parametrize("written", OPERATIONS)

@@ -11,7 +11,7 @@ from tests.compiler.check.checked_programs import app_of, errors
 from tests.support.module_printer import print_module
 
 PROGRAM = """const MAX = 3
-const LABEL = "max {MAX} {name}"
+const LABEL = "max {MAX}"
 
 cell Users {
     const LIMIT = MAX * 2
@@ -48,7 +48,7 @@ def run(body):
         ("{ id: 0, z: 1, ...user, ...{ z: 2 } }", {"id": 1, "z": 2, "bio": "old"}),
         ("xs |> map(x => { x })", [10, 20, 30]),
         ("[1] |> map(x => { x, name })", [{"x": 1, "name": "ann"}]),
-        ("P { name, n: 1 }", {"_type": "P", "name": "ann", "n": 1}),
+        ("P { name, n: 1 }", {"name": "ann", "n": 1}),
         (
             '[xs[0], xs[-1], name[1], user["id"], user["none"], [[5]][0][0]]',
             [10, 30, "n", 1, None, 5],
@@ -56,7 +56,7 @@ def run(body):
         ('[rows["k"].n, rows["none"], log[0], "{xs[1]}"]', [1, None, 7, "20"]),
         ("xs |> reverse()[0]", 30),
         ('let rows = rows["k"]\n        rows["n"]', 1),
-        ("[MAX, Users.LIMIT, LABEL]", [3, 6, "max 3 {name}"]),
+        ("[MAX, Users.LIMIT, LABEL]", [3, 6, "max 3"]),
         ('if len(xs) == MAX { name } else { "" }', "ann"),
         ('[Users.find("k").n, "k" |> Users.find().n, Users.len("k")]', [1, 1, "own"]),
         ("xs |> reduce(0, (sum, x) => sum + x)", 60),
@@ -78,7 +78,7 @@ def test_syntax_forms_run_and_round_trip(body, expected):
     [("[]", 0), ('["GET", "a"]', "a"), ('["GET"]', []), ("xs", [20, 30]), ("3", 3), ("name", None)],
 )
 def test_list_and_constant_patterns(subject, expected):
-    arms = '[] -> 0  ["GET", slug] -> slug  [_, ...rest] -> rest  MAX -> 3'
+    arms = '[] -> 0  ["GET", slug] -> slug  [_, ...rest] -> rest  MAX -> 3  _ -> ()'
     assert run(f"match {subject} {{ {arms} }}") == expected
 
 

@@ -105,7 +105,6 @@ def test_line_patterns_do_not_match_valid_programs() -> None:
         "if not n == 3 { 1 }",
         "if not ok == true { 1 }",
         "if not xs { 1 }",
-        'require not ok && n > 1 else "no"',
         'require !ok and n > 1 else "no"',
         "let other = name\nNone",
         "let other = n;\n-1",

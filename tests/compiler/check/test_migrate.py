@@ -37,7 +37,7 @@ cell Jobs {
 cell Bank {
     memory { accounts: Map<String, Int> [persistent] }
     scale { replicas: 3, consistency: strong }
-    on open(name: String) { accounts.set(name, 0) }
+    on open(name: String) { name }
 }
 """
 

@@ -13,7 +13,10 @@ cell Shop {
     on charge(id: String, cents: Int) [outside] { cents }
     on charge_done(id: String, cents: Int, answer: Any) { paid.set(id, 1) }
     on unused(id: String) { id }
-    interior { cell Mail { on send() { later deliver() } on deliver() { 1 } } }
+    interior {
+        cell Mail { on send() { later deliver() } on deliver() { 1 } }
+        cell Desk { face { signal send() signal deliver() } }
+    }
 }
 """
 FAILED = "on charge_failed(id: String, cents: Int, error: Map) { 0 } on unused"

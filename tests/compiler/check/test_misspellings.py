@@ -90,7 +90,7 @@ def test_run_commands_report_misspellings(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     source = tmp_path / "app.cell"
     source.write_text("cell A { memory { s: Map<String, Int> [persistant] } on run() { 1 } }")
-    assert invoke(["run", str(source)]) == 0
+    assert invoke(["run", str(source)]) == 1
     said = capsys.readouterr()
-    assert said.out == "1\n"
-    assert "warning: unknown property 'persistant' on 's' (did you mean 'persistent'?)" in said.err
+    assert said.out == ""
+    assert "error: unknown property 'persistant' on 's' (did you mean 'persistent'?)" in said.err

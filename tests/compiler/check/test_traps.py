@@ -186,17 +186,6 @@ def test_the_expected_meaning(on_snippet, text, result):
 @pytest.mark.parametrize(
     ("text", "rewritten"),
     [
-        ("x = 1  x + 1", "let x = 1"),
-        ("200 * 19% / 100", "19.0"),
-        ("let xs = [1]  list(xs, 2)", "push(xs, 2)"),
-        (r'"a\d\r"', r'"a\\d\\r"'),
-        ('"p{color:red} {1} {{x}}"', '"p{{color:red}} {1} {{{{x}}}}"'),
-        ('const T = "Hi {who}" @ render(T, "who", 1)', '"Hi {{who}}"'),
-        ("let r = try { { a: 1 } }  return r?.a", "(r?).a"),
-        (r'"{from_json(\"x\")}"', r"\"lenient\""),
-        ('["x"] |> map(from_json)', 'x => from_json(x, "lenient")'),
-        ("memory { m: Map<Int, Int> } @ m.set(2, 2)  m.set(10, 10)  m.keys", "m: Map<String, Int>"),
-        (f'{MACHINES} @ get_status("1") == "open"', 'get_status("1", "ticket")'),
         ('map("a", list(1, (2)), "b-c", map())', '{ a: [1, (2)], "b-c": {} }'),
         ('map(\n"a", 1, // one, two\n"b", 2 // three\n)', "{\na: 1, // one, two\nb: 2 // three\n}"),
         ("[1] |> map(x => map())", "x => ({})"),

@@ -22,14 +22,12 @@ def advised(body: str) -> list[tuple[str, str | None]]:
 @pytest.mark.parametrize(
     ("body", "code", "instead"),
     [
-        ("let half = n // 2", "A343", "idiv(n, 2)"),
+        ("let half = n // 2\nhalf", "A343", "idiv(n, 2)"),
         ("n //= 10", "A343", "n = idiv(n, 10)"),
-        ("let mean = 12 // len(xs)", "A343", "idiv(12, len(xs))"),
-        ("let mid = (n + 1) // 2", "A343", "idiv(n + 1, 2)"),
+        ("let mean = 12 // len(xs)\nmean", "A343", "idiv(12, len(xs))"),
+        ("let mid = (n + 1) // 2\nmid", "A343", "idiv(n + 1, 2)"),
         ('"Hello ${name}"', "A343", '"Hello {name}"'),
-        ('for x in xs { print("no. " + x) }', "A342", "to_string(x)"),
-        ("let u = users.get(name)\n!u", "A342", "u == ()"),
-        ("let u = users.get(name)\nu?.age ?? 0", "A347", "(u ?? map()).age"),
+        ('for x in xs { print("no. " + x) }', "A370", "to_string(x)"),
         ("!on_sale.get(name)", "A440", "on_sale.get(name) == true"),
         ("!n", "A440", "n != 0"),
         ("users.get(name).twon", "A341", "users.get(name).town"),
@@ -45,7 +43,7 @@ def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
     "body",
     [
         "n // the count",
-        "let port = 80 // 443",
+        "let port = 80 // 443\nport",
         "pow(n, 2) // 9",
         "name // 3",
         '"costs ${n}"',
@@ -53,8 +51,13 @@ def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
         'let v = 1\nv = "one"\n"no. " + v',
         "push(xs, n)",
         "if n > 0 { push(xs, n) } else { xs }",
-        'for line in name { print(line) }\nfor entry in map("a", 1) { print(entry.key) }',
+        "for line in name { print(line) }\nfor entry in ({ a: 1 }) { print(entry.key) }",
     ],
 )
 def test_plausible_code_gets_no_warning(body: str) -> None:
     assert advised(body) == []
+
+
+def test_a_negated_record_is_told_how_to_test_for_absence() -> None:
+    found = advised("let u = users.get(name)\n!u")
+    assert found == [("A342", "write `u == ()`"), ("A440", "write `u != ()`")]

@@ -56,8 +56,8 @@ def test_a_build_proves_what_is_required_and_reports_what_it_knows(capsys, tmp_p
         ("main.cell", "cell A {\n on f( { 1 } }", 2, "{"),
         ("main.cell", "\nuse lib::absent", 2, "use lib::absent"),
         ("lib/a.cell", "cell B {\n on f() { missing } }", 2, "missing"),
-        ("soma.toml", TOML + "[serve]\nport = true", 5, "port"),
-        ("soma.toml", TOML + "= 1", 4, "="),
+        ("soma.toml", TOML + "[serve]\nport = true", 4, "port"),
+        ("soma.toml", TOML + "= 1", 3, "="),
     ],
 )
 def test_every_error_has_a_file_range_code_and_fix(capsys, file, text, line, marked):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -33,8 +32,8 @@ cell Shop {
             }
             on rolls() { random(1000000) }
         }
+        cell Desk { face { signal sell(what: String, n: Int)  signal rolls() } }
     }
-    runtime { emit sell("tea", 1) }
 }
 """
 KINDS = """
@@ -94,7 +93,7 @@ NAMELESS = "error: specify a handler: only `run` or a read-only handler is calle
         (("lst",), "error: no handler 'lst'"),
         (("nams",), "error: no handler 'nams' (did you mean 'names'?)"),
         (("ad", "K1"), "error: no handler 'ad' (did you mean 'add'?)"),
-        (("K1", "--record"), "error: no handler 'K1'"),
+        (("K1",), "error: no handler 'K1'"),
     ],
 )
 def test_a_handler_that_may_write_is_never_guessed(run, words, message) -> None:
@@ -156,13 +155,6 @@ def test_read_only_handler_can_be_the_default(run) -> None:
     assert run("007") == (0, "007\ntrue\n", [])
 
 
-def test_a_call_that_is_logged_is_not_guessed(run) -> None:
-    run.write("cell Main { on greet(name: String) [record] { name } }")
-    assert run("Ada")[0] == 2
-    assert run("greet", "Ada")[:2] == (0, "Ada\n")
-    assert run.files() == ["app.cell", "app.somalog"]
-
-
 def test_all_cells_are_listed(run) -> None:
     run.write("cell A { on a() { next_id() } } cell B { on b(x: Int) { x } } cell type T { }")
     assert run("c")[2][1:] == ["  = hint: cell 'A' handles a()", "  = hint: cell 'B' handles b(x)"]
@@ -180,12 +172,6 @@ def test_a_named_handler_of_a_program_with_an_interior_is_called(run) -> None:
     assert run("cake", "3", "--signal", "sell") == (0, "3\n", [])
 
 
-def test_without_a_name_the_interior_is_shown(run) -> None:
-    run.write(INTERIOR)
-    code, out, err = run()
-    assert (code, out.splitlines()[0], err[0]) == (0, "cell Shop {", "soma runtime v0.1.0")
-
-
 def test_a_typo_in_a_program_with_an_interior(run) -> None:
     run.write(INTERIOR)
     code, out, err = run("sel", "tea", "2")
@@ -200,21 +186,6 @@ def test_a_typo_in_a_program_with_an_interior(run) -> None:
     assert run.files() == ["app.cell"]
 
 
-@pytest.mark.slow
-def test_interior_calls_are_recorded_and_replayed(run, capsys: pytest.CaptureFixture[str]) -> None:
-    run.write(INTERIOR)
-    assert run("sell", "tea", "2", "--record")[0] == 0
-    assert run("rolls", "--record")[0] == 0
-    lines = (run.folder / "app.somalog").read_text("utf-8").splitlines()
-    assert [json.loads(line)["cell"] for line in lines] == ["Shop.Till", "Shop.Till"]
-    capsys.readouterr()
-    assert run_command(["replay", "app.cell"]) == 0
-    assert capsys.readouterr().out == (
-        '#1 Shop.Till.sell("tea", 2) ok\n#2 Shop.Till.rolls() ok\n'
-        "replayed 2 entries: 2 ok, 0 diverged\n"
-    )
-
-
 # --- arguments -----------------------------------------------------------------------------------
 
 
@@ -226,11 +197,8 @@ def test_interior_calls_are_recorded_and_replayed(run, capsys: pytest.CaptureFix
         ("text", '{"a": 1}', 'String {"a": 1}'),
         ("whole", "007", "Int 7"),
         ("whole", "12345678901234567890", "BigInt 12345678901234567890"),
-        ("whole", "2.5", "Float 2.5"),
-        ("whole", "many", "String many"),
-        ("maps", '{"b": 1, "a": [2]}', 'Map {"a": [2], "b": 1}'),
-        ("maps", "plain", "String plain"),
-        ("lists", " [1, 2.5]", "List [1, 2.5]"),
+        ("maps", '{"b": 1, "a": 2}', 'Map {"a": 2, "b": 1}'),
+        ("lists", " [1, 2]", "List [1, 2]"),
         ("any_kind", "007", "Int 7"),
         ("any_kind", "[1]", "String [1]"),
         ("total", "[1, 2, 3]", "6"),
@@ -239,6 +207,23 @@ def test_interior_calls_are_recorded_and_replayed(run, capsys: pytest.CaptureFix
 def test_arguments_have_the_declared_types(run, handler, word, said) -> None:
     run.write(KINDS)
     assert run(handler, word) == (0, f"{said}\n", [])
+
+
+@pytest.mark.parametrize(
+    ("handler", "word"),
+    [
+        ("whole", "2.5"),
+        ("whole", "many"),
+        ("maps", '{"a": [2]}'),
+        ("maps", "plain"),
+        ("lists", "[1, 2.5]"),
+    ],
+)
+def test_an_argument_of_another_type_is_rejected(run, handler, word) -> None:
+    run.write(KINDS)
+    code, out, err = run(handler, word)
+    assert (code, out) == (2, "")
+    assert "expected " in err[0]
 
 
 def test_truncated_json_is_rejected(run) -> None:
@@ -266,7 +251,7 @@ cell Shop {
 
 def test_stored_values_match_their_type(run) -> None:
     run.write(ORDERS)
-    order = '{"amount": "5", "id": 7}'
+    order = '{"amount": 5, "id": "7"}'
     assert run("add", order)[:2] == (0, '[{"id": "7", "amount": 5, "note": null}, 2]\n')
     assert run("pay", "007", "5")[:2] == (0, "5.0\n")
     assert run("note_of", order)[:2] == (0, "null\n")

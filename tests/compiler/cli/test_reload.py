@@ -46,7 +46,7 @@ def project(tmp_path, monkeypatch):
     Path("app.cell").write_text("use lib")
 
 
-@pytest.mark.parametrize("warned", ["", "on g(n: Int) { n // 2\n }"])
+@pytest.mark.parametrize("warned", ["", "on g(n: Int) { let unused = n  2 }"])
 def test_a_reload_checks_compiles_and_warns_once(warned, monkeypatch, capsys):
     Path("soma.toml").write_text('[package]\nname = "shop"\n')
     server = InProcessServer()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -12,14 +11,14 @@ from somac.load import load
 from somac.lsp.code_actions import CannotRename, rename_everywhere
 from somac.lsp.documents import analyze_document
 
-MAIN = 'use "lib/a"\nuse "lib/b"\ncell Main { on run() { _long() } }\n'
+MAIN = 'use "lib/a"\nuse "lib/b"\ncell Main { on run() { long() } }\n'
 A = """cell A {
     memory { s: Map<String, Map> }
-    on _long() { s.values |> filter(x => len(x.t) > _five()) }
+    on long() { s.values |> filter(x => len(x.t) > five()) }
     on idle() { }
 }
 """
-B = "cell B { on _five() { 5 } }\n"
+B = "cell B { on five() { 5 } }\n"
 
 
 @pytest.fixture
@@ -32,7 +31,7 @@ def project(tmp_path):
     return tmp_path
 
 
-@pytest.mark.parametrize("broken", ["cell B { on _five() { 5 + } }", None])
+@pytest.mark.parametrize("broken", ["cell B { on five() { 5 + } }", None])
 def test_check_sees_that_an_imported_file_was_repaired(soma, project, broken):
     file = project / "lib" / "b.cell"
     file.unlink() if broken is None else file.write_text(broken, "utf-8")
@@ -43,29 +42,26 @@ def test_check_sees_that_an_imported_file_was_repaired(soma, project, broken):
     assert watcher.changed() == str(file)
 
 
-def test_explain_and_lint_report_on_imported_files(soma, project):
-    assert "a.cell:3  _long" in soma("explain", "main.cell").out
-    lints = json.loads(soma("lint", "main.cell", "--json").out)["lints"]
-    assert ("lib/a.cell", 4, "empty_handler") in [(x["file"], x["line"], x["rule"]) for x in lints]
-    assert "--> lib/a.cell:4" in soma("lint", "main.cell").out
+def test_explain_reports_on_imported_files(soma, project):
+    assert "a.cell:3  long" in soma("explain", "main.cell").out
 
 
 def test_an_imported_file_is_analyzed_with_its_siblings(project):
     path = str(project / "lib" / "a.cell")
     found = analyze_document(path, A, {})
-    assert not [one for one in found.diagnostics if "_five" in one.message]
-    symbol = found.symbol_index.at(path, A.index("_five")).symbol
+    assert not [one for one in found.diagnostics if "five" in one.message]
+    symbol = found.symbol_index.at(path, A.index("five")).symbol
     assert Path(found.symbol_index.declaration(symbol).source.path).name == "b.cell"
-    wrong = analyze_document(path, A.replace("_five", "_six"), {})
-    assert [one.span.line for one in wrong.diagnostics if "_six" in one.message] == [3]
+    wrong = analyze_document(path, A.replace("five", "six"), {})
+    assert [one.span.line for one in wrong.diagnostics if "six" in one.message] == [3]
 
 
 def test_a_rename_reaches_every_importer_or_is_rejected(project):
     other = project / "tool.cell"
-    other.write_text('use "lib/b"\ncell Tool { on go() { _five() } }\n', "utf-8")
+    other.write_text('use "lib/b"\ncell Tool { on go() { five() } }\n', "utf-8")
     path = str(project / "lib" / "b.cell")
     found = analyze_document(path, B, {})
-    at = found.symbol_index.at(path, B.index("_five"))
+    at = found.symbol_index.at(path, B.index("five"))
     changed = [Path(one.source.path).name for one, _ in rename_everywhere(found, at, "_v", {})]
     assert sorted(changed) == ["a.cell", "b.cell", "tool.cell"]
     (project / "lib" / "a.cell").write_text("cell A {", "utf-8")

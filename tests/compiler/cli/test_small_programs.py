@@ -104,7 +104,10 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(on_main):
         ("for i in [1] { " * 22 + "print(1)" + " }" * 22, "20 loops"),
         ("try { " * 25 + "1" + " }" * 25, "20 loops"),
         ('from_json("1")' + ".b" * 300, "200 operations"),
-        ("match 1 { " + " ".join(f"x if x == {i} -> x" for i in range(120)) + " }", "100 branches"),
+        (
+            "match 1 { " + " ".join(f"x if x == {i} -> x" for i in range(120)) + " _ -> 0 }",
+            "100 branches",
+        ),
     ],
     ids=["loops", "try", "fields", "guards"],
 )

@@ -24,7 +24,7 @@ LOOPS = {
 
 def app_of(start, step):
     text = f"""cell A {{
-        on run(n: Int, piece: String) {{
+        on run(n: Int, piece: Any) {{
             let acc = {start}
             for i in range(0, n) {{ {step} }}
             acc

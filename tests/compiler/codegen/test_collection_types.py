@@ -102,7 +102,7 @@ UNPROVEN = {
     ),
     "a field that is overwritten": ('let m = map("a", 1) |> with("a", "x")\n"{m.a}"', "x"),
     "a field that is taken away": ('let m = map("a", 1) |> without("a")\nm.a ?? "gone"', "gone"),
-    "a property that hides the entry": ('let m = map("len", 7, "a", 1)\nm.len', "2"),
+    "a field named like a property": ('let m = map("len", 7, "a", 1)\nm.len', "7"),
     "an item of another kind, later": (
         "let xs = list(1)\nlet seen = list()\nfor i in range(0, 2) {\n"
         "    for x in xs { seen = push(seen, try { x + 1 }.value) }\n"
@@ -160,6 +160,6 @@ def test_a_filter_with_effects_runs_before_the_map(
 
 @pytest.mark.parametrize("name", ["filter", "any", "all", "count", "find"])
 def test_a_non_list_is_still_rejected(name: str, tmp_path: Path) -> None:
-    body = f"on over(xs: List) {{ xs |> {name}(x => x > 1) }} on main() {{ try {{ over(3) }} }}"
+    body = f"on over(xs: Any) {{ xs |> {name}(x => x > 1) }} on main() {{ try {{ over(3) }} }}"
     wanted = f'{{"value": null, "error": "undefined function: {name}"}}'
     assert run(body, tmp_path)[0] == wanted

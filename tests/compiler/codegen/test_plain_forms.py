@@ -61,7 +61,7 @@ def test_failures_are_raised() -> None:
 
 
 def test_unused_variables_are_marked() -> None:
-    assert "_x = " in body("let x = len(s.keys) if a { nowhere(1) print(x) }")
+    assert "_x: int = " in body("let x = len(s.keys) if a { nowhere(1) print(x) }")
     assert "x += 1" not in body("x += 1")
 
 

@@ -68,7 +68,7 @@ def test_an_argument_of_a_stage_can_return_from_the_handler():
 
 def test_a_variable_without_a_value_fails_only_if_a_row_needs_it():
     body = "if k > 0 { m = 1 }  rows.values |> count(r => r.n > 9 && r.n > m)"
-    assert result_of(load_in_memory(generated(body, None)), 0) == 0
+    assert result_of(load_in_memory(generated(body)), 0) == 0
 
 
 @pytest.mark.parametrize("limit", ["k", "idiv(1, len(k))"])

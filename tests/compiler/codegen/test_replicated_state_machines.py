@@ -29,5 +29,6 @@ def test_a_machine_of_a_cell_with_scale_is_shared(consistency: str) -> None:
     assert "Desk.#machine.ticket" in found
 
 
-def test_a_machine_without_scale_is_local() -> None:
-    assert not compiled("").cells[0].soma_machines["ticket"].shared
+def test_a_machine_of_a_local_cell_is_not_shared() -> None:
+    spec = compile_text(TEXT.replace("Desk", "Desk [local]") % "")
+    assert not spec.cells[0].soma_machines["ticket"].shared

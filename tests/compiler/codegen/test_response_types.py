@@ -16,8 +16,8 @@ def told(source, name="f"):
     [
         ("on f() -> Order { g() } on g() { random(5) }", ("Order", ())),
         ("face { signal f() -> List<Int> } on f() { list(1) }", ("List<Int>", ())),
-        ("face { signal f() -> Map } on f() { 5 }", ("Int", ())),
-        ("on f(a: Int) { a }", ("", ())),
+        ("face { signal f() -> Map } on f() { 5 }", ("Map", ())),
+        ("on f(a: Int) { a }", ("Int", ())),
         ('on f(a: Int) { if a > 1 { "x" } else { "y" } }', ("String", ())),
         ("on f() { response(404, ()) }", ("Map", ("404",))),
         ("on f(s: Int) { response(s, 1) }", ("Map", ("default",))),

@@ -226,8 +226,10 @@ def test_no_file_has_the_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 @pytest.mark.parametrize(
     ("source", "remedy"),
     [
-        (ALONE, "add `scale"),
-        (ALONE + CLUSTER, "'Notes.notes' is stored on a node's disk"),
+        (
+            ALONE.replace("Notes", "Notes [local]") + CLUSTER,
+            "'Notes.notes' is stored on a node's disk",
+        ),
         (CLUSTER.replace("[persistent]", "[persistent, local]"), "remove `local`"),
     ],
 )

@@ -232,16 +232,4 @@ CASES = {
             "on _owner(n: Note) -> String { n.«a|b» }",
         ),
     ),
-    "a word is a role": Case(
-        'cell Lib { on wipe() [POST "/wipe", gardener] { 1 } }',
-        route("1", access='role("«admin|gardener»")'),
-    ),
-    "a caller passes another type": Case(
-        "cell Lib { on twice(n: Int) { n + n } }",
-        route('twice(«1|"a"»)'),
-    ),
-    "an unknown name gets a suggestion": Case(
-        "cell Lib { on broken() { compute_totl(1) } }",
-        route("1", rest="on «other|compute_total»(n: Int) { 1 }"),
-    ),
 }

@@ -112,12 +112,12 @@ def test_reserved_words_are_valid_only_as_field_names(word: str) -> None:
     assert module_of(f"cell type P {{ {word}: Int }} cell A {{ on f() {{ P {{ {word}: 1 }} }} }}")
 
 
-def test_an_interpolation_of_an_unknown_name_stays_literal() -> None:
+def test_a_contextual_keyword_is_a_name_in_an_interpolation() -> None:
     def holes(text: str) -> list[bool]:
         found = next(x for x in walk(module_of(text)) if isinstance(x, n.Str))
         return [part.expr is not None for part in found.parts if isinstance(part, n.Hole)]
 
-    assert holes('cell A { on f(x: Map) { "{after} {x.on} {x.in}" } }') == [False] * 3
+    assert holes('cell A { on f(x: Map) { "{after} {x.on} {x.in}" } }') == [True] * 3
     assert (
         holes('cell A { on f(x: Map, after: Int) { "{after} {x.on} {x.in}" x.on x.in } }')
         == [True] * 3

@@ -25,7 +25,7 @@ def holes(text: str) -> list[n.Hole]:
     ("source", "value"),
     [
         (r'"a\nb\tc\\d\"e"', 'a\nb\tc\\d"e'),
-        (r'"\d \r \u0041"', r"\d \r \u0041"),
+        (r'"\\d \r \u0041"', "\\d \r A"),
         ('"a\nb"', "a\nb"),
         ('""', ""),
         (r'"\\n"', r"\n"),
@@ -42,15 +42,9 @@ def test_the_value_of_a_literal(source: str, value: str) -> None:
     assert string(source).value == value
 
 
-@pytest.mark.parametrize(
-    "text", ["{}", "{a:b}", ".x { color: red; }", "{n", "{ go(); }", "}{", "{:}{;}"]
-)
+@pytest.mark.parametrize("text", ["{}", ".x { color: red; }", "{ go(); }", "}{"])
 def test_non_interpolations_stay_literal(text: str) -> None:
     assert string(quoted(text)).parts == (text,)
-
-
-def test_a_brace_with_a_colon_hides_no_later_interpolation() -> None:
-    assert string('"{a: {b} }"').parts == ("{a: ", n.Hole("b", n.Name("b")), " }")
 
 
 @pytest.mark.parametrize(
@@ -63,8 +57,6 @@ def test_a_brace_with_a_colon_hides_no_later_interpolation() -> None:
         ("3", n.Int(3)),
         ("x*1.5", n.Binary("*", n.Name("x"), n.Float(1.5))),
         ('map("k", n)', n.Call("map", (n.Str("k", ("k",)), n.Name("n")))),
-        ("a b", n.Name("a")),
-        ("a let c = 2", n.Name("a")),
         ("-x", n.Unary("-", n.Name("x"))),
         ("A", n.Name("A")),
     ],
@@ -78,13 +70,15 @@ def test_an_interpolation_is_a_full_expression(hole: str, expr: n.Expr) -> None:
     [
         ("1 +", "expected expression, found '}'"),
         ("if", "expected expression, found '}'"),
-        ("m.in", "expected identifier, found 'in'"),
+        ("a b", "expected '}', found 'b'"),
+        ("a:b", "expected '}', found ':'"),
+        ("a let c = 2", "expected '}', found 'let'"),
         ("#", "unexpected character '#'"),
         ("let a = 1", "expected expression, found 'let'"),
-        ("(" * 200, "nested too deeply: more than 120 open brackets"),
+        ("(" * 200 + ")" * 200, "nested too deeply: more than 120 open brackets"),
     ],
 )
-def test_unparsable_interpolation_stays_literal_with_a_reason(hole: str, error: str) -> None:
+def test_an_unparsable_interpolation_has_a_reason(hole: str, error: str) -> None:
     (found,) = holes(quoted("{" + hole + "}"))
     assert (found.text, found.expr, found.error) == (hole, None, error)
 
@@ -107,12 +101,10 @@ def test_interpolation_spans_are_relative_to_the_file() -> None:
 
 
 @settings(max_examples=60, deadline=None)
-@given(st.text(st.sampled_from('ab {}:;"\\\n\t.(+漢'), max_size=30))
+@given(st.text(st.sampled_from('ab {:;"\\\n\t.(+漢'), max_size=30))
 def test_quoted_strings_round_trip(text: str) -> None:
-    literal = string(quoted(text))
-    assert literal.value == text
-    joined = "".join(p if isinstance(p, str) else "{" + p.text + "}" for p in literal.parts)
-    assert joined == text
+    literal = string(quoted(text.replace("{", "{{")))
+    assert "".join(literal.parts) == text
     assert all(
         isinstance(a, n.Hole) or isinstance(b, n.Hole)
         for a, b in zip(literal.parts, literal.parts[1:], strict=False)

@@ -71,9 +71,9 @@ def test_declared_types_give_the_order():
     assert result(f"[{', '.join(listed)}]") == [x for x in ORDERS.values() for _ in "ab"]
 
 
-def test_untyped_rows_keep_their_order():
+def test_rows_of_inferred_types_are_ordered_by_them():
     rows = 'split("10 9", " ") |> map(n => map("n", n))'
-    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["9", "10"]
+    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["10", "9"]
     assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": "1", "count": 1}]
 
 

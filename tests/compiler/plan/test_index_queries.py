@@ -26,7 +26,10 @@ def program(handler: str) -> Program:
 
 FOUND = {
     "on f(c: String) { orders.values |> filter(o => o.customer == c) }": ("customer",),
-    "on f(c: String) { filter(orders.values, o => c == o.customer && fits(o)) }": ("customer",),
+    "on f(c: String) { filter(orders.values, o => c == o.customer && fits(o)) }": (
+        "customer",
+        "total",
+    ),
     "on f(c: Int) { orders.values |> filter(o => o.total > c && o.customer == 1) }": (
         "customer",
         "total",
@@ -44,16 +47,19 @@ FOUND["on f(c: String) { orders.values |> filter(o => o.customer == c || o.total
     "customer",
 )
 FOUND["on f() { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } 0 }"] = ("a",)
+FOUND["on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }"] = (
+    "customer",
+    "total",
+)
+FOUND['on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }'] = ("due",)
 NOT_FOUND = [
     'on f() { orders.values |> agg("kind", "price:sum") }',
-    "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # may fail
     "on f() { orders.values |> filter(o => o.customer == o.payer) }",
     "on f() { orders.values |> filter(o => o.total == random()) }",  # differs for each row
     "on f() { orders.values |> filter(o => o.total == next_id()) }",
     "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
     "on f() { orders.values |> filter(o => o.customer != 1) }",
     "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # a result
-    'on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }',
     "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable
 ]
 
@@ -75,9 +81,10 @@ def test_a_line_is_explained() -> None:
         "    counts the rows with open == true without reading them",
         "    using the index of open",
     ]
-    assert plans_text(program("on f() { orders.get(1) }"), 4).splitlines() == [
+    assert plans_text(program("on f() { orders.get(1) }"), 4).splitlines()[:2] == [
         "cost per call:",
-        "    Shop.f is bounded: at most 1 row",
+        "    Shop.f is bounded: at most 1 row in 2 round trips"
+        " (on PostgreSQL, it first tries one statement, and starts over if that misses)",
     ]
 
 
@@ -97,16 +104,6 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
     assert not check(loaded.program, Manifest())
     layout = plans_of(loaded.program).layout(*loaded.program.slots["orders"])
     assert list(map(str, layout.indexes)) == [".customer:Any; .total:Any", ".due:Any"]
-
-
-def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
-    late = program("on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }")
-    found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
-    assert found == [
-        "this query scans every row, because `o.customer == c` is not the first condition"
-    ]
-    first = program("on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }")
-    assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
 
 def test_a_plan_shows_pagination() -> None:

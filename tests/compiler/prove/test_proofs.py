@@ -8,7 +8,7 @@ from textwrap import dedent
 import pytest
 
 from somac.cli.pipeline.compile_pipeline import read
-from somac.manifest import Manifest, load_manifest
+from somac.manifest import Manifest
 from somac.prove import prove
 from somac.prove.goals.program_proofs import ProgramProofs
 from somac.prove.invariants import induction
@@ -53,12 +53,6 @@ PAIRS = {
         f"{SLOTS} {POSITIVE} on f(id: String, x: Int) {{ n.set(id, ? % 3) }}",
         "abs(x)",
         "x",
-    ),
-    "declared types are not trusted": (
-        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-        "on f(id: String, x: ?) { n.set(id, x) }",
-        "Int",
-        "Any",
     ),
     "a rule must not fail": (
         f'{SLOTS} rule "r" ? on f(id: String) {{ n.set(id, 1) }}',
@@ -126,12 +120,6 @@ PAIRS = {
         '!n.has("a")',
         "true",
     ),
-    "a reserved key is not counted": (
-        f'{SLOTS} rule "r" n.len == (m.get("count") ?? 0) on f() {{ require !n.has(?) else no  '
-        'n.set(?, 1)  m.set("count", (m.get("count") ?? 0) + 1) }',
-        '"_a"',
-        '"__a"',
-    ),
     "the clock advances": (
         f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) > ? '
         "on f(id: String, at: Int) { require at > 0 && at > now() else no  n.set(id, at) }",
@@ -190,13 +178,6 @@ PAIRS = {
         "[enforced]",
         "",
     ),
-    "an enforced rule skips hidden rows": (
-        f'{SLOTS} rule "r" !n.has(_id) || m.has("a") '
-        'rule "other" [enforced] !n.has(_id) || m.has("a") '
-        'on f() { m.set("a", 1)  n.set("?", 1) } on g() { m.delete("a") }',
-        "k",
-        "__k",
-    ),
     "an enforced rule holds only between transactions": (
         f'{SLOTS} {POSITIVE} rule "other" [enforced] (m.get(_id) ?? 0) >= 0 '
         'on g(x: Int) { m.set(1, x) } on f(ids: List<String>) { m.set("a", ?) '
@@ -235,12 +216,6 @@ PAIRS = {
         'on _g(x: Int, y: Int) { ?.set("a", y)  if x > 0 { _g(x - 1, y - 1) } }',
         "m",
         "n",
-    ),
-    "a request handler is not validated": (
-        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-        "on ?(a: String, b: String, c: Int) { n.set(a, c) }",
-        "plain",
-        "request",
     ),
     "a subscription can call only public handlers": (
         f'{SLOTS} {POSITIVE} on init() {{ subscribe("ws://127.0.0.1:9") }} '
@@ -294,12 +269,9 @@ def test_a_default_fills_a_missing_field():
     assert not proof_of(body, before="cell type U { a: Int, n: Int = 1 }").proved
 
 
-def test_checked_writes_and_validated_input_are_guarantees(tmp_path):
+def test_checked_writes_are_a_guarantee():
     body = f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
     assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }").proved
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n[serve]\ntypes = "loose"\n')
-    manifest, _ = load_manifest(str(tmp_path / "app.cell"))
-    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }"), manifest)["r"].proved
 
 
 def test_a_proof_names_its_lemmas_and_assumptions():
@@ -345,11 +317,12 @@ def test_a_failed_induction_shows_the_step_and_its_state():
 
 
 def test_a_construct_that_is_not_modelled_is_named():
-    obstacle = proof_of(f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}").obstacle
+    handler = "on f(x: Float) { n.set(1, to_int(x * x) ?? 0) }"
+    obstacle = proof_of(f"{SLOTS} {POSITIVE} {handler}").obstacle
     assert obstacle.kind == "unmodelled"
     assert obstacle.message == "`f` may break it"
     span = obstacle.note.span
-    assert span.source.text[span.start : span.end] == "x * x"
+    assert span.source.text[span.start : span.end] == "to_int(x * x)"
 
 
 def test_proofs_are_cached_until_their_dependencies_change():

@@ -17,7 +17,7 @@ LAMBDA_ONLY = sorted(name for name, builtin in BUILTINS.items() if builtin.lambd
 PURE = sorted(
     name
     for name, builtin in BUILTINS.items()
-    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and not builtin.effects
+    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and not builtin.effects and not builtin.rare
 )
 CALLS = {  # with the number of arguments
     "{0}()": 0,
@@ -30,7 +30,7 @@ CALLS = {  # with the number of arguments
 
 
 def handler(name: str, count: int, body: str) -> str:
-    params = ", ".join(f"p{number}: Int" for number in range(count))
+    params = ", ".join(f"p{number}: Any" for number in range(count))
     return f"on {name}({params}) {{ {body} }}"
 
 

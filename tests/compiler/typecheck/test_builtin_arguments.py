@@ -129,9 +129,7 @@ def test_a_call_that_worked_in_a_release_is_no_error():
     [
         "on f(text: String) { str_at(text, len(text) / 2) }",
         "on f(ms: Int) { format_time(ms / 2) }",
-        'on f(at: Float) { str_at("a", at) }',
         "on _f<T>(value: T, rows: List<T>) { escape_html(value) + to_csv(rows) }",
-        "on f(items: List<Int>?) { let g = x => x  map(items, g) }",
     ],
 )
 def test_a_value_that_may_fit_at_run_time_is_accepted(handler):

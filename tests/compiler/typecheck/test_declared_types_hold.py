@@ -119,6 +119,8 @@ def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version():
     [
         ('!flags.get("a")', "A440"),
         ("while n { break }", "A440"),
+        ("require rows[0] else no", "A440"),
+        ("0 } on g(n: Int) -> Int { match n { 1 -> 2 }", "A445"),
         ("rows |> filter(r => r.due)", "A440"),
         ("match n { x if x -> 1\n _ -> 2 }", "A440"),
         ("s ?? false", "A442"),

@@ -158,6 +158,7 @@ REMAINING = {
     "test request": "the claims of a request are untyped",
     "calls": "it has the arguments of any handler or request",
     "failure": "it stands for the result of any handler",
+    "`??`": "one side is a Map of untyped values",
     "map": "a computed key; `exact_rules.py` has its type",
     "regex_find_all": "`exact_rules.py` has its type",
     "inner_join": "`exact_rules.py` has its type",
@@ -170,7 +171,7 @@ def test_the_examples_and_starters_lose_types_only_for_known_reasons():
     for manifest in (*root.glob("examples/*/soma.toml"), *root.glob("somac/starters/*/soma.toml")):
         for path in manifest.parent.glob("*.cell"):
             program = load(path).program
-            if program is not None and program.has.sound_inference:
+            if program is not None:
                 places |= untyped_results(program).keys()
     assert {"http_request"} <= places <= REMAINING.keys()
 

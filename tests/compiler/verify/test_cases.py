@@ -28,7 +28,7 @@ def test_every_program_declares_its_expected_verdict() -> None:
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_a_state_machine_gets_its_verdict(program: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    code = run_command(["verify", str(program)])
+    code = run_command(["verify", str(program), "--full"])
     shown = "".join(capfd.readouterr())
     for line in expected(program):
         kind, _, text = line.partition(" ")

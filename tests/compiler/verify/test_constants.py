@@ -39,10 +39,6 @@ def test_literals_of_all_calls_are_the_targets() -> None:
     assert about(report, "refinement") == [
         "P refinement: handler `_go` ⟶ {gone, paid, sent}",
     ]
-    assert about(report, "isolated") == [
-        "P think-isolated: CTL safety properties hold regardless of LLM output (1 handlers,"
-        " 3 literal transitions, 0 dynamic)"
-    ]
 
 
 def test_an_edge_that_no_call_takes_is_found() -> None:

@@ -34,7 +34,8 @@ def test_full_capabilities_reproduce_the_papers_report() -> None:
         "P shard 's' is [persistent] — data survives node restart",
         "P consistency: strong — [consistent] memory 's' with linearizable reads/writes",
         "P CAP: CP mode — consistent + partition-tolerant (availability reduced during partitions)",
-        "P scheduler: 'every' blocks run on leader node only (leader = lowest node ID)",
+        "P scheduler: 'every' blocks run on leader node only"
+        " (leader = Raft leader, or the lease holder on PostgreSQL)",
         "P quorum: 26/50 nodes needed — tolerates 24 failures",
         "P memory 'l' is node-local — not distributed (fast path)",
     ]

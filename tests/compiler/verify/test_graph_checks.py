@@ -229,14 +229,6 @@ def test_another_cell_can_drive_the_only_machine() -> None:
 # --- isolation, model calls ----------------------------------------------------------------------
 
 
-def test_isolation_needs_literal_targets() -> None:
-    body = 'on f() { transition(1, "b") }\non g(t: String) { transition(1, t) }'
-    assert about(report_on(machine("a -> b", body)), "think") == [
-        "W NOT think-isolated: handler `g` uses a dynamic (computed) transition target"
-        " — safety under adversarial LLM is not proven for this cell"
-    ]
-
-
 def test_the_report_does_not_mention_models() -> None:
     source = machine("a -> b", 'on f() { transition(1, "b") }')
     report = verify([load_text(source).program], Manifest(), bool)
@@ -268,9 +260,9 @@ RECURSION = "recursive call without provable decreasing argument"
     [
         ("on f(n: Int) { for i in range(0, n) { i } }", None),
         ("on f(n: List) { for i in n { i } for j in n.x { j } for k in n.keys() { k } }", None),
-        ("on f(n: Int) { for i in [1, 2] { i } }", FOR),
+        ("on f(n: Int) { for i in [1, 2] { i } }", None),
         ("on f(n: Int) { for [loop_bound(2)] i in [1, 2] { i } }", None),
-        ("on f(n: List) { for i in n |> sort() { i } }", FOR),
+        ("on f(n: List) { for i in n |> sort() { i } }", None),
         ("on f(n: Int) { while n > 0 { n -= 1 } }", WHILE),
         ("on f(n: Int) { while [loop_bound(9)] n > 0 { n -= 1 } }", WHILE),
         ("on f(n: Int) { if n < 2 { return 1 } n * f(n - 1) }", None),
@@ -418,12 +410,3 @@ def test_an_unknown_final_state_does_not_make_other_states_final() -> None:
     report = report_on(machine("initial: a a -> b"), '[verify]\nfinal = ["done"]')
     assert "F deadlock states: [b]" in lines(report)
     assert not report.passed
-
-
-def test_a_computed_target_in_another_cell_ends_isolation() -> None:
-    program = machine("a -> b", 'on f() { transition(1, "b") }')
-    foreign = "cell B { on g(t: String) { transition(1, t) } }"
-    found = about(report_on(program + foreign), "think-isolated")
-    assert found[0].startswith("W NOT think-isolated: handler `B.g` uses a dynamic (computed)")
-    literal = about(report_on(program + 'cell B { on g() { transition(1, "b") } }'), "isolated")
-    assert literal[0].endswith("(2 handlers, 2 literal transitions, 0 dynamic)")

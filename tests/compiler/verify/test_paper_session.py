@@ -46,7 +46,8 @@ def test_report_lines_match_the_paper() -> None:
         "  ✓ CAP: CP mode — consistent + partition-tolerant"
         " (availability reduced during partitions)",
         "  ✓ memory 'price_cache' is node-local — not distributed (fast path)",
-        "  ✓ scheduler: 'every' blocks run on leader node only (leader = lowest node ID)",
+        "  ✓ scheduler: 'every' blocks run on leader node only"
+        " (leader = Raft leader, or the lease holder on PostgreSQL)",
         "17 passed, 8 warnings, 0 failures",
     ):
         assert f"{line}\n" in text
@@ -74,7 +75,6 @@ def test_the_job_queue_shows_the_papers_eighteen_checks() -> None:
     paper = [
         c
         for c in report.checks
-        if c.status == "pass"
-        and not c.message.startswith(("refinement", "think-isolated", "termination"))
+        if c.status == "pass" and not c.message.startswith(("refinement", "termination"))
     ]
     assert len(paper) + len(report.verdicts) == 18

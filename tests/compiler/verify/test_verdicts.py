@@ -170,10 +170,10 @@ def test_duplicate_findings_share_a_number(small_search):
     assert page.count("(inconclusive, see 2)") == 2
 
 
-def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(small_search):
+def test_a_blocked_entity_makes_liveness_inconclusive_in_both_reports(small_search):
     source = (Path(__file__).parent / "elusive/release-never-succeeds/app.cell").read_text()
     run = partial(small_search, source, settings='after.held.eventually = ["free"]')
-    assert re.search("⚠ after.* — an entity remains in 'held'", run("verify")[1])
+    assert re.search("⚠ after.* — an entity remains in 'held'", run("verify", "--full")[1])
     assert "eventually free (inconclusive, see 1)" in run("page")[1]
     assert (run("verify")[0], run("verify", "--strict")[0]) == (0, 1)
 
@@ -267,14 +267,14 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
     ],
 )
 def test_a_rule_that_names_something_unknown_fails(small_search, more, settings):
-    code, piped = small_search(till(more), "verify", settings=settings)
+    code, piped = small_search(till(more), "verify", "--full", settings=settings)
     assert code == 1
     assert "✗ r — not explored: undefined " in piped
 
 
 def test_a_vacuous_rule_is_inconclusive(small_search, monkeypatch):
     pretend(monkeypatch, vacuous="it never applies")
-    assert "⚠ no debt — it never applies" in small_search(till(), "verify")[1]
+    assert "⚠ no debt — it never applies" in small_search(till(), "verify", "--full")[1]
     assert (small_search(till(), "verify")[0], small_search(till(), "verify", "--strict")[0]) == (
         0,
         1,

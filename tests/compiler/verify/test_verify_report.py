@@ -22,7 +22,6 @@ State machine 'parcel': 4 states, initial 'packed'
   ✓ no deadlocks
   ✓ liveness: every state can eventually reach a terminal state
   ⚠ shipped -> delivered has no guard (consider adding a guard condition)
-  ✓ think-isolated: CTL safety properties hold regardless of LLM output (3 handlers, 4 literal transitions, 0 dynamic)
   ✓ termination: all 3 handlers structurally terminate
   ✓ refinement: handler `ship` ⟶ {shipped}
   ✓ refinement: handler `close` ⟶ {delivered [if ok], lost [if not (ok)]}
@@ -39,7 +38,7 @@ State machine 'Parcel/scale': 4 states, initial 'single'
   ✓ CAP: CP mode — consistent + partition-tolerant (availability reduced during partitions)
   ✓ quorum: 2/3 nodes needed — tolerates 1 failures
 
-17 passed, 1 warnings, 0 failures
+16 passed, 1 warnings, 0 failures
 
   Temporal properties for 'parcel':
   ✓ deadlock_free — no deadlocks in any reachable state
@@ -47,7 +46,7 @@ State machine 'Parcel/scale': 4 states, initial 'single'
     counter-example: packed → shipped → lost → packed → ... cycle back to 'packed'
   ✗ after('shipped', state != 'packed') — after reaching 'shipped', predicate can be avoided
     counter-example: packed → shipped → lost → packed
-"""  # noqa: E501
+"""
 
 
 def test_the_worked_example_gets_the_sound_verdict() -> None:
@@ -98,6 +97,7 @@ def test_json_has_the_documented_keys() -> None:
     text = json_report(report_on(PARCEL, PARCEL_TOML))
     data = json.loads(text)
     assert [key for key in data if key not in ("cluster", "replicas")] == [
+        "costs",
         "notes",
         "passed",
         "shards",
@@ -216,7 +216,7 @@ def test_warnings_are_distinguished_from_failures() -> None:
 def test_a_certificate_lists_the_proved_properties() -> None:
     data = summary(report_on(PARCEL, PARCEL_TOML))
     assert data["passed"] is False
-    assert data["checks"] == {"pass": 17, "warning": 1, "fail": 0}
+    assert data["checks"] == {"pass": 16, "warning": 1, "fail": 0}
     assert [entry["passed"] for entry in data["properties"]] == [True, False, False]
     wrong = summary(report_on(PARCEL, "[verify]\nevntually = []"))
     assert wrong["mistakes"] == ["soma.toml: unknown key `evntually` in [verify]"]
