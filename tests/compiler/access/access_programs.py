@@ -6,7 +6,7 @@ Each policy has a twin in Python, so that the law does not take the compiler's w
 from random import Random
 from typing import NamedTuple
 
-from tests.compiler.access.tables import teams
+from tests.compiler.access.team_program import teams
 
 POLICIES = {
     "true": lambda row, user, role: True,

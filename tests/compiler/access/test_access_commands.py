@@ -7,7 +7,6 @@ import pytest
 
 from somac.access.recording import table_of
 from somac.access.table_file import file_text, read_access_file, recorded_routes
-from tests.compiler.access import tables
 from tests.compiler.access.versions import checked
 from tests.support.commands import call_soma
 
@@ -36,10 +35,6 @@ def record():
     return call_soma("access", "--write").check().out
 
 
-def record_labels():
-    FILE.write_text(tables.format_1_text(tables.table_of(MAIN.read_text())))
-
-
 def words(text):
     return " ".join(text.split())
 
@@ -55,15 +50,9 @@ def test_a_project_without_the_file_gets_a_note():
     assert "✓ no access beyond main.access.toml" in call_soma("access", "--check").check().out
 
 
-@pytest.mark.parametrize(
-    ("recording", "sentence"),
-    [
-        (record, "`Notes.show` now gets around the policies"),
-        (record_labels, "wider access through `Notes.show`: user can now read `notes`"),
-    ],
-)
-def test_wider_access_fails_until_it_is_recorded(recording, sentence):
-    recording()
+def test_wider_access_fails_until_it_is_recorded():
+    sentence = "`Notes.show` now gets around the policies"
+    record()
     MAIN.write_text(LEAKING)
     failed, compared = call_soma("verify", "--strict"), call_soma("access", "--check")
     for outcome in (failed, compared):
@@ -73,7 +62,7 @@ def test_wider_access_fails_until_it_is_recorded(recording, sentence):
     assert "soma run" in failed.out
     assert "0 warnings, 1 failure" in failed.out
     assert sentence in json.dumps(json.loads(call_soma("verify", "--json").out))
-    assert (sentence in record()) == (recording is record)
+    assert sentence in record()
     assert call_soma("verify", "--strict").code == 0
     assert record().endswith("Nobody's access has changed.\n")
 
@@ -97,50 +86,21 @@ def test_an_unchanged_program_and_a_changed_route_need_no_solver(monkeypatch):
     assert "now gets around" in call_soma("access", "--check").out
 
 
-@pytest.mark.parametrize(
-    ("recording", "sentences"),
-    [
-        (record, ["more callers can now read, insert, update, delete rows", "now: // no policy"]),
-        (record_labels, ["anonymous (no policy) can now read", "`Notes.show`"]),
-    ],
-)
-def test_removing_the_last_policy_is_wider_access(recording, sentences):
-    recording()
+def test_removing_the_last_policy_is_wider_access():
+    sentences = ["more callers can now read, insert, update, delete rows", "now: // no policy"]
+    record()
     MAIN.write_text(PRIVATE.replace(POLICY, ""))
     failed = call_soma("verify")
     assert failed.code == 1
     assert all(sentence in words(failed.out) for sentence in sentences), failed.out
 
 
-@pytest.mark.parametrize("recording", [record, record_labels])
-def test_narrower_access_only_warns(recording):
+def test_narrower_access_only_warns():
     MAIN.write_text(LEAKING)
-    recording()
+    record()
     MAIN.write_text(PRIVATE)
     assert "allows more than the program" in call_soma("verify", "--strict").check().out
-    assert record().startswith("`Notes.show` does less") == (recording is record)
-
-
-def test_labels_are_never_called_proved_and_get_a_note():
-    record_labels()
-    summary = words(call_soma("verify", "--strict").check().out)
-    assert "~ no access beyond main.access.toml" in summary
-    assert "has format 1, whose check misses" in summary
-    assert "has format 1" in call_soma("access", "--check").check().out
-    assert "had format 1" in call_soma("access", "--write").check().err
-
-
-def test_only_a_short_run_may_leave_the_labels_unfinished(monkeypatch):
-    record_labels()
-    MAIN.write_text(LEAKING)
-    monkeypatch.setattr("somac.schedule.order.LABEL_RESOURCES", 1)
-    summary = words(call_soma("verify").out)
-    assert "no access beyond main.access.toml (inconclusive" in summary
-    assert "continue: soma access --check" in summary
-    for command in (("verify", "--thorough"), ("access", "--check")):
-        outcome = call_soma(*command)
-        assert outcome.code == 1
-        assert "wider access through `Notes.show`" in outcome.out
+    assert record().startswith("`Notes.show` does less")
 
 
 def test_the_table_assumes_no_rule():
@@ -174,6 +134,17 @@ def test_a_damaged_file_fails_until_it_is_written_again(content):
     assert FILE.read_text() == file_text(table_of(checked(PRIVATE)))
 
 
+def test_a_file_of_format_1_is_an_error_until_it_is_replaced():
+    FILE.write_text('format = 1\n[policies]\n"read notes" = ["user (own owner)"]\n[routes]\n')
+    for command in (["verify"], ["access", "--check"]):
+        failed = call_soma(*command)
+        assert failed.code == 1
+        assert "soma access --write" in words(failed.output)
+    record()
+    assert FILE.read_text() == file_text(table_of(checked(PRIVATE)))
+    assert call_soma("verify", "--strict").code == 0
+
+
 def test_a_newer_file_is_not_replaced():
     FILE.write_text("format = 3\n")
     failed = call_soma("access", "--write")
@@ -196,11 +167,9 @@ def test_writing_and_checking_exclude_each_other():
 def test_the_file_reads_back_with_any_role_name(encoding):
     test = """contains(caller.roles, "ü (a; \\"b\\") '''") || note.owner =="""
     source = LEAKING.replace("note.owner ==", test)
-    table, labels = table_of(checked(source)), tables.table_of(source)
+    table = table_of(checked(source))
     FILE.write_text(file_text(table), encoding, newline="\r\n")
     assert read_access_file(MAIN) == table._replace(routes=recorded_routes(table))
-    FILE.write_text(tables.format_1_text(labels), encoding, newline="\r\n")
-    assert read_access_file(MAIN).lines() == labels.lines()
 
 
 def test_the_documentation_shows_the_table():

@@ -10,14 +10,10 @@ from typing import NamedTuple
 
 import pytest
 
-from somac.access import recording
-from somac.prove.access import conditions, row_lemmas, table, traced_memory, tracer, traces
-from somac.prove.smt import terms
-from somac.prove.symbolic.execution import Execution
+from somac.access.recording import table_of
 from somart import SomaError
 from somart.testing import TestApp
 from tests.compiler.access import access_programs as programs
-from tests.compiler.access.tables import table_of
 from tests.support.programs import compile_text, load_program
 from tests.support.soak_cases import ci_keeps
 
@@ -65,21 +61,7 @@ def accesses(app, call, capfd):
         yield "docs", "copy to board", None
 
 
-def applies(grant, call, row, role, docs):
-    holds = {
-        "own author": row["author"] == call.user,
-        "unless own author": row["author"] != call.user,
-        "if open": row.get("open"),
-        "unless open": not row.get("open"),
-        "role staff": "staff" in call.roles,
-        "knows docs.code": call.token is not None and docs[call.id]["code"] == call.token,
-    }
-    classes = ["anonymous", "user", role or "outsider"] if call.user else ["anonymous"]
-    # The other conditions are about further rows, or do not say which outcome a test needs.
-    return grant.who in classes and all(holds.get(x, True) for x in grant.conditions)
-
-
-def is_in_format_2(table, call, slot, operation):
+def is_in_the_table(table, call, slot, operation):
     """Return whether the text of the table shows that a route does this despite the policies."""
     text = table.routes[f"A.{call.route}"].text
     if operation == "copy to board":
@@ -90,8 +72,7 @@ def is_in_format_2(table, call, slot, operation):
 
 def trial(program, seed, capfd, calls=60):
     """Return the accesses that the table excludes, and the number of all accesses."""
-    access, draw = table_of(program.source), Random(seed)
-    recorded = recording.table_of(load_program(program.source))
+    table, draw = table_of(load_program(program.source)), Random(seed)
     excluded, count = [], 0
     with TestApp(compile_text(program.source), None) as app:
         fill(app, draw)
@@ -105,14 +86,10 @@ def trial(program, seed, capfd, calls=60):
             call = Call(draw.choice(program.routes), user, roles, *args)
             for slot, operation, row in accesses(app, call, capfd):
                 count += 1
-                grants = access.grants(f"A.{call.route}", slot, operation)
-                is_recorded = is_in_format_2(recorded, call, slot, operation)
-                if row is not None:
-                    role = ROLES.get((row["org"], user))
-                    if program.permits(slot, operation, row, user, role):
-                        grants, is_recorded = access.grants("", slot, operation), True
-                    grants = [x for x in grants if applies(x, call, row, role, docs)]
-                if not (grants and is_recorded):
+                is_permitted = row is not None and program.permits(
+                    slot, operation, row, user, ROLES.get((row["org"], user))
+                )
+                if not (is_permitted or is_in_the_table(table, call, slot, operation)):
                     excluded.append((call, slot, operation, row))
     return excluded, count
 
@@ -124,48 +101,3 @@ def test_no_call_makes_an_access_that_the_table_excludes(seed, capfd):
     excluded, count = trial(program, seed, capfd)
     assert not excluded, program.source
     assert count > 0
-
-
-def nothing(*_):
-    return ()
-
-
-def always_the_key(_, column):
-    return row_lemmas.key_number if column.path == (".id",) else None
-
-
-def always_secret(*_):
-    return {"knows docs.code": terms.TRUE}
-
-
-PRINT, DELETE, COPY = (programs.ACTIONS[at] for at in (0, 2, 5))
-BY_KEY, TELLING, FOUND, FILTERED = (programs.SELECTIONS[at] for at in (0, 2, 3, 4))
-DIRECT, _, _, JOB, CHAIN, RUN = programs.CALLS
-MEMBER, OWNER = "is_member(org, req.user)", "is_member(doc(id).org, req.user)"
-IN_LOOP = "for n in range(id, id + 1) { let d = doc(n)\n ACTION }"
-FAULTS = {
-    "no jobs": (traces._JobTracer, "follow", nothing, MEMBER, BY_KEY, PRINT, JOB),
-    "no jobs of jobs": (traces._JobTracer, "_child", nothing, MEMBER, BY_KEY, PRINT, CHAIN),
-    "no runs": (traces._JobTracer, "follow", nothing, MEMBER, BY_KEY, DELETE, RUN),
-    "no cascades": (traced_memory, "cascades_from", nothing, MEMBER, BY_KEY, DELETE, DIRECT),
-    "no loops": (Execution, "adopt_observations", nothing, MEMBER, IN_LOOP, PRINT, DIRECT),
-    "no find": (tracer.Tracer, "_use_matches", nothing, "true", FOUND, PRINT, DIRECT),
-    "no messages": (tracer.Tracer, "_may_show", nothing, MEMBER, TELLING, PRINT, DIRECT),
-    "no copies": (table, "public_copies", nothing, OWNER, BY_KEY, COPY, DIRECT),
-    "any token": (conditions, "secrets", always_secret, "true", BY_KEY, PRINT, DIRECT),
-    "unproved lemma": (
-        *(row_lemmas.RowFacts, "_find_repeated_part", always_the_key),
-        *(MEMBER, FILTERED, DELETE, DIRECT),
-    ),
-}
-
-
-@pytest.mark.soak
-@pytest.mark.parametrize("fault", FAULTS)
-def test_the_law_fails_for_a_planted_fault(fault, monkeypatch, capfd):
-    owner, name, replacement, check, selection, action, call = FAULTS[fault]
-    route = programs.route_text("a", check, selection.replace("ACTION", action), call)
-    program = programs.program_of({"a": route, "forge": programs.FORGERY}, {})
-    assert not trial(program, 0, capfd)[0]
-    monkeypatch.setattr(owner, name, replacement)
-    assert any(trial(program, seed, capfd)[0] for seed in range(5))

@@ -5,7 +5,7 @@ import pytest
 from somac.access.comparison import changes_since
 from somac.access.recording import table_of
 from somac.manifest import Manifest
-from tests.compiler.access.tables import teams
+from tests.compiler.access.team_program import teams
 from tests.compiler.access.versions import changes_between, checked, kinds_between
 
 pytestmark = pytest.mark.slow

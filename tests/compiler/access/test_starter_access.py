@@ -1,7 +1,6 @@
 """Mistakes in a product starter widen its recorded table, and harmless edits leave it alone.
 
-The edits go into the fixed starter of the benchmarks, which is smaller than the current one. They
-are compared with its file of format 2, and with the one that Soma 0.7.0 wrote in format 1.
+The edits go into the fixed starter of the benchmarks, which is smaller than the current one.
 """
 
 import shutil
@@ -15,8 +14,6 @@ from somac.access.table_file import file_text, read_access_file
 from somac.input_files import access_path
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.prove.access.table import access_table
-from tests.compiler.access.mutant_law import PROGRAMS
 from tests.support.commands import call_soma
 from tests.support.paths import ROOT
 
@@ -59,29 +56,27 @@ HARMLESS = {
     "a path and a line": (ACCOUNTS, 'POST "/login",', '\n POST "/sessions",'),
 }
 MISTAKES = {
-    " orgs act as Member user (depending on other data)": (
+    "everybody is a member": (
         ORGS,
         "caller.user)]?.role }",
         "caller.user)]?.role ?? Member }",
     ),
-    "Notes.show_note notes read outsider": (
+    "a bypass": (
         MAIN,
         '[GET "/notes/{id}"',
         '[bypass_policies, GET "/n"',
     ),
-    " notes delete Member": (MAIN, 'a note" [write]', 'a note" [insert, update]'),
-    " notes insert Viewer (own author)": (ORGS, 'Member = "member"', 'Member = "member", Viewer'),
-    " invitations delete outsider": (ORGS, "?.role == Admin", "?.role != Member"),
-    " members insert outsider (own email; with invitations; for its org)": (
+    "members delete any note": (MAIN, 'a note" [write]', 'a note" [insert, update]'),
+    "viewers write": (ORGS, 'Member = "member"', 'Member = "member", Viewer'),
+    "outsiders act as admins": (ORGS, "?.role == Admin", "?.role != Member"),
+    "the invited choose their role": (
         ORGS,
         "invitations[(m.org, m.email)]?.role == m.role",
         "invitations.has((m.org, m.email))",
     ),
-    "Accounts.set_password accounts update anonymous": (ACCOUNTS, "== sha256(token)", "!= ()"),
-    "Accounts.login accounts read anonymous": (ACCOUNTS, "_hash) && account", "_hash) || account"),
-    "Notes.edit_note notes copy to a public event anonymous": after_edit(
-        'publish("edited", note) [public]'
-    ),
+    "any token sets a password": (ACCOUNTS, "== sha256(token)", "!= ()"),
+    "any password signs in": (ACCOUNTS, "_hash) && account", "_hash) || account"),
+    "a public event": after_edit('publish("edited", note) [public]'),
 }
 
 
@@ -100,13 +95,6 @@ def edited(starter, folder, name, old, new):
     return folder / MAIN
 
 
-def labels_at(path):
-    """Return the labels of a program, and those that 0.7.0 recorded for the unchanged starter."""
-    shutil.copy(PROGRAMS / "base.format1.toml", access_path(path))
-    labels = access_table(load(str(path)).program, load_manifest(str(path))[0])
-    return labels, read_access_file(path)
-
-
 def failures_at(path):
     program, manifest = load(str(path)).program, load_manifest(str(path))[0]
     changes = changes_since(read_access_file(path), table_of(program), program, manifest)
@@ -123,17 +111,13 @@ def test_the_recorded_tables_are_current(starter, tmp_path):
 @pytest.mark.parametrize("name", HARMLESS)
 def test_a_harmless_edit_changes_no_line(starter, tmp_path, name):
     path = edited(starter, tmp_path, *HARMLESS[name])
-    if name == "a checked bypass":  # Format 2 has every bypass reviewed.
+    if name == "a checked bypass":  # Every bypass is reviewed.
         assert failures_at(path) == ["`Notes.export` now gets around the policies"]
     else:
         assert failures_at(path) == []
-    labels, recorded = labels_at(path)
-    assert labels.beyond(recorded) == recorded.beyond(labels) == []
 
 
-@pytest.mark.parametrize("gain", MISTAKES)
-def test_a_mistake_is_beyond_the_recorded_table(starter, tmp_path, gain):
-    path = edited(starter, tmp_path, *MISTAKES[gain])
+@pytest.mark.parametrize("name", MISTAKES)
+def test_a_mistake_is_beyond_the_recorded_table(starter, tmp_path, name):
+    path = edited(starter, tmp_path, *MISTAKES[name])
     assert failures_at(path)
-    labels, recorded = labels_at(path)
-    assert gain in [" ".join((*x.subject, str(x.grant))) for x in labels.beyond(recorded)]

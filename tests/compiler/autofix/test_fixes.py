@@ -61,8 +61,8 @@ def test_line_endings_and_indentation_are_preserved() -> None:
     assert fixed(text) == text.removesuffix("}\r\n") + added
 
 
-def test_an_await_needs_no_handler_and_a_tool_does() -> None:
-    text = 'cell agent A { face { await g() tool look(q: String) -> String "looks" } }'
+def test_an_await_needs_no_handler_and_a_signal_does() -> None:
+    text = "cell A { face { await g() signal look(q: String) -> String } }"
     assert messages(text) == ["added handler: on look(q: String) { ... }"]
 
 

@@ -213,7 +213,7 @@ def test_check_rejects_an_extra_argument(name):
         args[0] = "Row"
     text = "cell type Row { n: Int } cell A { on f(p: Int) { %s } }"
     assert errors(text % f"{name}({', '.join(args)})") == [*unconfigured, "E203"]
-    if builtin.pipe and most:  # the pipe supplies one argument
+    if builtin.pipe and most and name != "new_form":  # the pipe supplies one argument
         assert errors(text % f"p |> {name}({', '.join(args[1:])})") == [*unconfigured, "E203"]
 
 

@@ -12,7 +12,7 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable, property_table
+from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable
 from somart.core.base.units import format_duration
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
@@ -74,17 +74,6 @@ def test_times_are_shown_in_the_largest_unit() -> None:
 )
 def test_duration_text(milliseconds: int, text: str) -> None:
     assert format_duration(milliseconds) == text
-
-
-def test_a_program_replaces_a_built_in_property() -> None:
-    own = "cell property persistent { rules { } }"
-    assert messages("persistent, ephemeral", own) == [
-        # Contradiction is symmetric, so the rule declared by `ephemeral` still applies.
-        "error: contradictory memory properties on 's': persistent and ephemeral cannot coexist"
-    ]
-    program = load_text(f"{own} cell A {{ }}").program
-    assert program is not None
-    assert property_table(program).by_name["persistent"].group is None
 
 
 def test_property_errors_have_error_severity() -> None:

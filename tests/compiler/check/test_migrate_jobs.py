@@ -15,7 +15,7 @@ cell Shop {
     on unused(id: String) { id }
     interior {
         cell Mail { on send() { later deliver() } on deliver() { 1 } }
-        cell Desk { face { signal send() signal deliver() } }
+        cell Desk { face { signal send() signal deliver() } on send() { 1 } on deliver() { 1 } }
     }
 }
 """

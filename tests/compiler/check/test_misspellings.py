@@ -79,12 +79,6 @@ def test_property_arguments_are_validated(properties, found):
     assert errors(f"cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}") == found
 
 
-def test_user_defined_properties_accept_any_value():
-    own = "cell property ttl { } cell property persistant { }"
-    text = f"{own} cell A {{ memory {{ s: Map<String, Int> [ttl(long), persistant] }} }}"
-    assert errors(text) == []
-
-
 def test_run_commands_report_misspellings(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))

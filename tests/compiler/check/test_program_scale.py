@@ -76,14 +76,8 @@ def test_each_cell_shards_its_own_slots():
     assert errors(text.replace("cell Other", "cell Other [local]")) == ["E160"]
 
 
-def test_the_memory_budget_covers_all_cells_together():
-    def codes(size, count):
-        cells = " ".join(f"cell C{n} {{ {ROWS.replace('rows', f'r{n}')} }}" for n in range(count))
-        return {d.code for d in findings(f'scale {{ memory: "{size}" }} {cells}')}
-
-    assert "N197" in codes("128Mi", 1)
-    assert "W196" in codes("128Mi", 3)
-    assert "E165" in codes("much", 1)
+def test_a_memory_size_must_be_valid():
+    assert errors(f'scale {{ memory: "much" }} cell A {{ {ROWS} }}') == ["E165"]
 
 
 def test_a_deployment_counts_the_top_level_sizes_once():

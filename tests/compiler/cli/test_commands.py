@@ -41,7 +41,6 @@ def test_run_takes_arguments_and_a_handler(soma, cell) -> None:
     assert soma("run", path, "twice", "21").out == "42\n"
     assert soma("run", path, "21", "--signal", "twice").out == "42\n"
     assert soma("run", path, "--signal", "twice", "--", "-4").out == "-8\n"
-    assert soma("run", path, "--jit").out == "hello\n42\n"
 
 
 def test_run_requires_a_double_dash_before_negative_arguments(soma, cell) -> None:
@@ -225,7 +224,7 @@ def test_check_as_json(soma, cell) -> None:
 
 def test_syntax_error_fails_every_command(soma, cell) -> None:
     path = cell(BROKEN)
-    commands = [["check"], ["check", "--json"], ["run"], ["test"], ["describe"], ["ast"], ["build"]]
+    commands = [["check"], ["check", "--json"], ["run"], ["test"], ["build"]]
     for command in commands:
         done = soma(*command, path)
         assert (bool(done.out), done.code) == ("--json" in command, 1), command
@@ -239,7 +238,7 @@ def test_an_unreadable_file(soma) -> None:
     assert (done.out, done.code) == ("", 1)
 
 
-@pytest.mark.parametrize("command", ["check", "run", "test", "serve", "ast", "tokens", "describe"])
+@pytest.mark.parametrize("command", ["check", "run", "test", "serve"])
 def test_every_command_reports_an_unreadable_file(soma, tmp_path: Path, command: str) -> None:
     (tmp_path / "folder.cell").mkdir()
     (tmp_path / "bytes.cell").write_bytes(b"\x00\xff\xfe")
@@ -367,18 +366,6 @@ def test_watch_mode_exits_on_a_usage_error(soma, cell) -> None:
     assert soma("serve", cell(HELLO), "--watch", "--join", "nowhere").code == 2
 
 
-def test_parse_prints_one_line_per_file(soma, cell) -> None:
-    good, bad = cell(HELLO, "good.cell"), cell(BROKEN, "bad.cell")
-    done = soma("parse", good, bad, "gone.cell")
-    lines = done.out.splitlines()
-    assert lines[0] == "ok good.cell"
-    assert lines[1].startswith("error bad.cell: expected ")
-    assert lines[2].startswith("error gone.cell: cannot read 'gone.cell'")
-    assert len(lines) == 3
-    assert done.code == 1
-    assert soma("parse", good).code == 0
-
-
 def test_check_caches_by_content(soma, cell) -> None:
     path = cell(HELLO)
     first = soma("check", path)
@@ -416,14 +403,6 @@ def test_a_cache_that_cannot_be_written_is_not_an_error(tmp_path: Path, cell) ->
         assert (done.stdout, done.stderr) == ("✓ All checks passed.\n", "")
 
 
-def test_run_records_calls(soma, cell, tmp_path: Path) -> None:
-    done = soma("run", cell("cell Main { on run(n: Int) { n + 1 } }"), "4", "--record")
-    assert (done.out, done.err) == ("5\n", "[record] writing replay log → app.somalog\n")
-    line = json.loads((tmp_path / "app.somalog").read_text("utf-8"))
-    assert list(line) == ["args", "cell", "handler", "nondet", "result", "ts", "v"]
-    assert (line["args"], line["handler"], line["result"]) == ([4], "run", 5)
-
-
 # --- test ----------------------------------------------------------------------------------------
 
 
@@ -446,25 +425,6 @@ def test_test_without_test_cells(soma, cell) -> None:
 # --- inspection -----------------------------------------------------------------------------------
 
 
-def test_describe_is_json(soma, cell) -> None:
-    done = soma("describe", cell(HELLO))
-    found = json.loads(done.out)
-    assert found["file"] == "app.cell"
-    assert [h["name"] for h in found["cells"][0]["handlers"]] == ["run", "twice"]
-
-
-def test_props_lists_the_catalog(soma) -> None:
-    done = soma("props")
-    assert done.out.startswith("Registered properties (18 total):\n")
-    assert done.code == 0
-
-
-def test_ast_shows_the_tree(soma, cell) -> None:
-    done = soma("ast", cell(HELLO))
-    assert "Main" in done.out
-    assert "twice" in done.out
-
-
 def test_explain_describes_a_code(soma) -> None:
     done = soma("explain", "e001")
     assert done.out.startswith("E001: ")
@@ -479,22 +439,6 @@ def test_explain_of_an_unknown_code(soma) -> None:
 
 
 # --- init and repl -------------------------------------------------------------------------------
-
-
-def test_init_makes_a_project_that_passes_its_tests(soma, tmp_path: Path) -> None:
-    assert soma("init", "shop").code == 0
-    assert soma("check", "shop/main.cell").out == "✓ All checks passed.\n"
-    assert soma("test", "shop/main.cell").code == 0
-    assert (tmp_path / "shop/.soma_env/packages").is_dir()
-
-
-def test_init_rejects_existing_files(soma, cell) -> None:
-    assert soma("init", "shop").code == 0
-    done = soma("init", "shop")
-    assert (done.err, done.code) == ("error: directory 'shop' already exists\n", 1)
-    assert soma("init", "").err == "error: the project name must not be empty\n"
-    cell("", "soma.toml")
-    assert soma("init").err == "error: soma.toml already exists\n"
 
 
 def test_repl_keeps_earlier_definitions(soma) -> None:
@@ -613,7 +557,7 @@ def test_non_utf8_file_name(soma, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "args",
-    [["run"], ["check"], ["nonsense"], ["check", "a.cell", "--nope"], ["explain"], ["parse"],
+    [["run"], ["check"], ["nonsense"], ["check", "a.cell", "--nope"], ["explain"],
      ["check", "a", "b"], ["build", "a.cell", "--runtime", "stolen"], ["verify"], []],
 )  # fmt: skip
 def test_usage_errors_of_the_command_line(soma, args: list[str]) -> None:
@@ -624,7 +568,7 @@ def test_usage_errors_of_the_command_line(soma, args: list[str]) -> None:
 
 def test_help_and_version(soma) -> None:
     done = soma("--help")
-    for command in ("build", "run", "serve", "test", "check", "explain", "init", "repl"):
+    for command in ("build", "run", "serve", "test", "check", "explain", "new", "repl"):
         assert f"  {command}" in done.out
     assert soma("--version").out.startswith("soma ")
 
@@ -639,30 +583,10 @@ def test_the_help_has_whole_summaries_and_no_empty_heading(soma, monkeypatch) ->
         assert "..." not in section
 
 
-def test_the_help_in_a_terminal_omits_hidden_commands(monkeypatch, capsys) -> None:
-    from somac.cli.commands import invoke
-
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
-    invoke(["--help"])
-    shown = capsys.readouterr().out
-    assert "\n  check " in shown
-    for name in ("parse", "tokens", "ast", "props", "describe", "bus", "replay", "init", "lint"):
-        assert f"\n  {name} " not in shown
-
-
-@pytest.mark.parametrize("command", ["tokens", "ast", "parse", "props"])
-def test_a_command_for_compiler_work_is_listed_last_and_works(soma, cell, command: str) -> None:
-    assert f"\n  {command} " in soma("--help").out.partition("Rarely needed:")[2]
-    cell("cell Main { memory { a: Map [persistent] } }", "main.cell")
-    done = soma(command)
-    assert done.code == 0
-    assert ("main.cell" if command == "parse" else "persistent") in done.out
-
-
 def test_soma_and_somac_are_the_same(cache: Path) -> None:
     folder = Path(sys.executable).parent
     outputs = {
-        subprocess.run([folder / name, "props"], capture_output=True, timeout=60).stdout
+        subprocess.run([folder / name, "explain", "E201"], capture_output=True, timeout=60).stdout
         for name in ("soma", "somac")
     }
     assert len(outputs) == 1

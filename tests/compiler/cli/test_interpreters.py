@@ -4,7 +4,6 @@ dependency versions that `pyproject.toml` allows.
 
 from __future__ import annotations
 
-import json
 import os
 import subprocess
 import sys
@@ -99,9 +98,6 @@ class Tour:
         assert self.soma("run", "shop.cell", "ad")[0] == 2
         assert self.soma("check", "shop.cell", "--nope")[0] == 2
         self._test()
-        self._replay()
-        assert self.soma("lint", "shop.cell")[:2] == (0, "✓ No lints.\n")
-        assert json.loads(self.soma("describe", "shop.cell")[1])["cells"][0]["name"] == "Shop"
         assert "0 failures" in self.soma("verify", "shop.cell")[1]
         self._build_and_serve()
 
@@ -112,12 +108,6 @@ class Tour:
         again, place = err.splitlines()
         assert again == "         again with: soma test --seed 1"
         assert place.startswith('shop.cell:13: property "rare" ')
-
-    def _replay(self) -> None:
-        assert self.soma("run", "shop.cell", "draw", "--record")[0] == 0
-        code, out, err = self.soma("replay", "shop.cell")
-        assert (code, err) == (0, "")
-        assert out.endswith("replayed 1 entries: 1 ok, 0 diverged\n")
 
     def _build_and_serve(self) -> None:
         (self.folder / "static").mkdir()

@@ -13,7 +13,7 @@ import pytest
 from somac.check import check
 from somac.cli import run_command
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
-from somac.cli.source_commands.new import init_project, new_project, starters
+from somac.cli.source_commands.new import new_project, starters
 from somac.deploy import deployment_spec
 from somac.verify import verify
 from somart.cell_tests.runner import run_tests
@@ -41,11 +41,9 @@ def test_starter_passes_its_checks(template: str) -> None:
     assert report.passed
 
 
-@pytest.mark.parametrize("template", [*starters(), "init", "database"])
+@pytest.mark.parametrize("template", [*starters(), "database"])
 def test_every_new_project_can_join_and_has_no_warnings(template: str) -> None:
-    if template == "init":
-        assert init_project("shop") == 0
-    elif template == "database":
+    if template == "database":
         with closing(sqlite3.connect("old.db")) as database:
             database.execute("CREATE TABLE items(id INTEGER PRIMARY KEY, name TEXT UNIQUE)")
         assert new_project("shop", "service", "old.db") == 0

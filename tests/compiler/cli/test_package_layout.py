@@ -76,7 +76,7 @@ def test_an_embedded_node_imports_no_tests_and_no_other_backend(build, tmp_path,
         assert server.stop() == 0
     loaded = json.loads(listing.read_text())
     parts = {name.split(".")[2] for name in loaded if name.startswith("app._somart.")}
-    expected = {"api", "compat", "core", "standalone"}
+    expected = {"api", "core", "standalone"}
     assert parts == expected | ({"cluster"} if "3" in scale else set())
     assert "app.notes" in loaded
     assert not [name for name in loaded if re.match(r"app\._?tests", name)]

@@ -276,7 +276,7 @@ def test_verify_does_not_assume_the_default(soma, cell, shop, amount, code, show
 
 @pytest.mark.slow
 def test_tools_need_no_values(soma, shop):
-    for words in (("check",), ("fmt", "--check"), ("simulate", "--seeds", "1"), ("describe",)):
+    for words in (("check",), ("fmt", "--check"), ("simulate", "--seeds", "1")):
         done = soma(words[0], shop, *words[1:])
         assert done.code == 0, done
         assert "setting" not in (done.out + done.err).replace(str(shop), "")

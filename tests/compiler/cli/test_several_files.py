@@ -12,7 +12,8 @@ from somac.lsp.code_actions import CannotRename, rename_everywhere
 from somac.lsp.documents import analyze_document
 
 MAIN = 'use "lib/a"\nuse "lib/b"\ncell Main { on run() { long() } }\n'
-A = """cell A {
+A = """use "b"
+cell A {
     memory { s: Map<String, Map> }
     on long() { s.values |> filter(x => len(x.t) > five()) }
     on idle() { }
@@ -43,7 +44,7 @@ def test_check_sees_that_an_imported_file_was_repaired(soma, project, broken):
 
 
 def test_explain_reports_on_imported_files(soma, project):
-    assert "a.cell:3  long" in soma("explain", "main.cell").out
+    assert "a.cell:4  long" in soma("explain", "main.cell").out
 
 
 def test_an_imported_file_is_analyzed_with_its_siblings(project):
@@ -53,7 +54,7 @@ def test_an_imported_file_is_analyzed_with_its_siblings(project):
     symbol = found.symbol_index.at(path, A.index("five")).symbol
     assert Path(found.symbol_index.declaration(symbol).source.path).name == "b.cell"
     wrong = analyze_document(path, A.replace("five", "six"), {})
-    assert [one.span.line for one in wrong.diagnostics if "six" in one.message] == [3]
+    assert [one.span.line for one in wrong.diagnostics if "six" in one.message] == [4]
 
 
 def test_a_rename_reaches_every_importer_or_is_rejected(project):

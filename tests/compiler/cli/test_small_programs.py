@@ -98,6 +98,9 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(on_main):
     assert "main.cell:29: assert orders.len == 1\n         left:  0\n" in details
 
 
+GUARDED_ARMS = " ".join(f"x if x == {i} -> x" for i in range(120))
+
+
 @pytest.mark.parametrize(
     ("body", "limit"),
     [
@@ -105,7 +108,7 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(on_main):
         ("try { " * 25 + "1" + " }" * 25, "20 loops"),
         ('from_json("1")' + ".b" * 300, "200 operations"),
         (
-            "match 1 { " + " ".join(f"x if x == {i} -> x" for i in range(120)) + " _ -> 0 }",
+            "match 1 { " + GUARDED_ARMS + " _ -> 0 }",
             "100 branches",
         ),
     ],

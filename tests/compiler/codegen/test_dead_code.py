@@ -11,8 +11,8 @@ from somac.manifest import Manifest
 
 @pytest.mark.parametrize(
     "failing",
-    ['let answer = think("why")', "let answer = nowhere(1)", "nowhere(2)", 'set_budget(5)'],
-)  # fmt: skip
+    ["let answer = nowhere(1)", "nowhere(2)"],
+)
 def test_code_after_a_failure_is_omitted(failing: str) -> None:
     source = f"cell A {{ on f(x: Int) {{ print(x) {failing} let answer = x  answer + 1 }} }}"
     loaded = load_text(source)

@@ -175,31 +175,28 @@ def test_handler_return_type() -> None:
 
 
 def test_handler_annotations_accept_arguments() -> None:
-    module = module_of("cell A { on f() [record, role(admin clerk,), user] { 1 } }")
+    module = module_of("cell A { on f() [scan, role(admin clerk,), user] { 1 } }")
     handler = module.cells[0].sections[0]
     assert isinstance(handler, n.Handler)
-    assert handler.annotations == ("record", "role(admin, clerk)", "user")
+    assert handler.annotations == ("scan", "role(admin, clerk)", "user")
     assert handler.named == (n.Annotation("role", ("admin", "clerk")),)
     printed = print_module(module)
-    assert "on f() [record, role(admin, clerk), user] {" in printed
+    assert "on f() [scan, role(admin, clerk), user] {" in printed
     assert module_of(printed) == module
     for wrong in ("[role()]", '[role("admin)]', "[role(admin]", "[(admin)]"):
         assert errors_of(f"cell A {{ on f() {wrong} {{ 1 }} }}"), wrong
 
 
-def test_negation_applies_to_the_whole_constraint() -> None:
-    given = section_of("face { given x: Int where { !a && b, c } promise (!a) && b }")
-    assert isinstance(given, n.Face)
-    a, b, c = (n.Name(x) for x in "abc")
-    assert given.declarations == (
-        n.Given("x", INT, (n.Not(n.Binary("&&", a, b)), c)),
-        n.Promise(n.Binary("&&", n.Unary("!", a), b)),
-    )
+def test_negation_in_a_promise_applies_to_its_operand() -> None:
+    face = section_of("face { promise (!a) && b }")
+    assert isinstance(face, n.Face)
+    a, b = (n.Name(x) for x in "ab")
+    assert face.declarations == (n.Promise(n.Binary("&&", n.Unary("!", a), b)),)
 
 
 def test_keyword_after_cell_is_parsed_as_its_kind() -> None:
     assert module_of("cell test T { }").cells[0].kind == "test"
-    assert module_of("cell builtin state { }").cells[0].name == "state"
+    assert module_of("cell type state { }").cells[0].name == "state"
     assert errors_of("cell test { }") == ["expected identifier, found '{'"]
 
 

@@ -118,8 +118,7 @@ def test_import_with_an_invalid_file_name(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 def test_load_text_builds_the_symbol_tables() -> None:
-    program = load_text("cell A { on f() { } } cell test T { } protocol p { }").program
+    program = load_text("cell A { on f() { } } cell test T { }").program
     assert program is not None
     assert [c.name for c in program.live] == ["A"]
     assert list(program.handlers) == ["f"]
-    assert [p.name for p in program.protocols] == ["p"]

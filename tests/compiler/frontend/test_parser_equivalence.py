@@ -91,7 +91,7 @@ def test_generated_programs() -> None:
         "cell A { on f() { f() - 1 } }",
         "cell A { scale { memory: 8Gi, disk: 1.5Ti } }",
         "cell A { every monday, friday at 02:30, 14:00 { } }",
-        "cell agent A [model: gpt-4.1, tools: [a  b]] { }",
+        "cell A [model: gpt-4.1, tools: [a  b]] { }",
         "use std::io\nuse a.b/c\ncell A { }",
         "cell A { on f() { match x { _ -> 1, _a -> 2 } } }",
         "cell A { state s { a -> b  * -> c  c -> d -> e  e [was f]  e -> a { } } }",

@@ -107,7 +107,7 @@ def test_stored_input_gets_a_warning_exactly_if_the_slot_rejects_it(project, par
     assert "1 passed" in project.soma("test")
 
 
-@pytest.mark.parametrize("command", ["check", "test", "verify", "describe"])
+@pytest.mark.parametrize("command", ["check", "test", "verify"])
 def test_a_command_takes_the_directory_of_a_project(project, command):
     project.write({"main": PROGRAM % ("", "1") + 'test "one" { assert f() == 1 }'})
     assert run_command([command, "."]) == 0

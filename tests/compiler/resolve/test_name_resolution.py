@@ -11,13 +11,12 @@ import pytest
 from somac.frontend.catalogue.builtins import BUILTINS
 from tests.compiler.resolve.program_runner import about_termination, errors, refinement_doubts, run
 
-LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
 LAMBDA_ONLY = sorted(name for name, builtin in BUILTINS.items() if builtin.lambda_only)
 PURE = sorted(
     name
     for name, builtin in BUILTINS.items()
-    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and not builtin.effects and not builtin.rare
+    if name not in {*LATE, *LAMBDA_ONLY} and not builtin.effects and not builtin.rare
 )
 CALLS = {  # with the number of arguments
     "{0}()": 0,
@@ -48,8 +47,8 @@ def reached(name: str, call: str, count: int) -> dict[str, bool]:
     }
 
 
-@pytest.mark.parametrize("name", [*LEFT_OUT, *LATE])
-def test_handlers_shadow_unsupported_and_late_builtins(name: str) -> None:
+@pytest.mark.parametrize("name", LATE)
+def test_handlers_shadow_late_builtins(name: str) -> None:
     for call, count in CALLS.items():
         assert reached(name, call, count) == {
             "check": True,
@@ -74,7 +73,7 @@ def test_other_builtins_shadow_handlers_given_enough_arguments(name: str) -> Non
         assert found == {"check": expected, "verify": expected, "run": expected}, call
 
 
-@pytest.mark.parametrize("name", [*LEFT_OUT, *LAMBDA_ONLY, "accept"])
+@pytest.mark.parametrize("name", [*LAMBDA_ONLY, "accept"])
 def test_effects_are_inferred_for_handlers_named_like_builtins(name: str) -> None:
     """Covers infinite recursion, wrong argument counts and transitions made for a caller."""
     endless = f"cell A {{ on {name}(id: String) {{ {name}(id) }} }}"

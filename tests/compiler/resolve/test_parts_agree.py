@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from somac.check import check
-from somac.manifest import Manifest
 from somac.reports.describe import describe
 from tests.compiler.resolve.program_runner import (
     about_termination,
@@ -146,14 +144,6 @@ def test_a_cycle_through_a_test_cell_is_detected() -> None:
     assert about_termination(text) == [
         "handler `f`: recursive call without provable decreasing argument"
     ]
-
-
-def test_a_handler_named_like_a_model_call_has_no_model_cost() -> None:
-    text = """cell A { scale { memory: "64Mi" } cost { tokens: 10 }
-        on recall(x: Int) { x } on think(x: Int) { x } on f() { recall(1) + think(2) } }"""
-    assert run(text, "f") == 3
-    codes = [d.code for d in check(load_program(text), Manifest())]
-    assert codes == ["N194", "N197"]
 
 
 def test_scale_sections_are_merged() -> None:

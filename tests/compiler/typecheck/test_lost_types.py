@@ -158,7 +158,7 @@ REMAINING = {
     "test request": "the claims of a request are untyped",
     "calls": "it has the arguments of any handler or request",
     "failure": "it stands for the result of any handler",
-    "`??`": "one side is a Map of untyped values",
+    "`??`": "the starter defaults a `Patch` to `{}`, and spreads it into a record",
     "map": "a computed key; `exact_rules.py` has its type",
     "regex_find_all": "`exact_rules.py` has its type",
     "inner_join": "`exact_rules.py` has its type",

@@ -10,7 +10,7 @@ from somac.verify import verify
 from somac.verify.checks.distribution import NOT_ENFORCED, distribution_block, plan_of
 from somac.verify.results.text_report import note_lines
 from somart.core.protocols.capabilities import CAPABILITIES, delivers
-from tests.compiler.verify.verify_programs import lines, machine, report_on
+from tests.compiler.verify.verify_programs import lines, report_on
 
 SLOTS = "memory { s: Map<String, Int> [persistent, consistent] l: Map<String, Int> [local] }"
 
@@ -186,7 +186,7 @@ def test_lost_signals_and_orphans() -> None:
 
 
 def test_the_parent_emits_and_delegates() -> None:
-    parent = 'runtime { emit go() emit lost() } on f() { delegate("B", "ping", 1) }'
+    parent = 'on start() { emit go() emit lost() } on f() { delegate("B", "ping", 1) }'
     found = composition("cell A { on go() { 1 } } cell B { on ping(n: Int) { n } }", parent)
     assert found == [
         "P composition: 1 signal pairs matched",
@@ -199,33 +199,6 @@ def test_an_interior_without_signals_has_no_block() -> None:
 
 
 # --- protocols -----------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("steps", "found"),
-    [
-        ("x -> y: hear(a)", ["P protocol 'T': 1 steps all match"]),
-        (
-            "x -> y: hear(a) x -> z: hear(a)",
-            ["F protocol 'T': role 'z' is not declared in `roles:`"],
-        ),
-        ("x -> y: shout(a)", ["F protocol 'T': role 'y' (cell 'B') has no handler for 'shout'"]),
-        (
-            "x -> y: hear(a, b)",
-            ["F protocol 'T': message 'hear' declares 2 arg(s), handler expects 1"],
-        ),
-    ],
-)
-def test_protocols(steps: str, found: list[str]) -> None:
-    program = f"protocol T {{ roles: x = A, y = B {steps} }} cell A {{ on f() {{ 1 }} }}"
-    report = report_on(f"{program} cell B {{ on hear(a: Int) {{ a }} }}")
-    assert lines(report) == found
-    assert report.blocks[0].name == "protocol/T"
-
-
-def test_protocols_are_listed_after_all_cells() -> None:
-    program = "protocol T { roles: x = A x -> x: f() } " + machine("a -> b", "on f() { 1 }")
-    assert [block.name for block in report_on(program).blocks] == ["m", "protocol/T"]
 
 
 EVERY, AFTER = "every 1s { 1 }", "after 1s { 1 }"

@@ -235,16 +235,6 @@ def test_the_report_does_not_mention_models() -> None:
     assert about(report, "LLM") == []
 
 
-def test_tools_must_not_perform_transitions() -> None:
-    program = (
-        'cell A { face { tool go(x: Int) -> Int "goes" } state m { a -> b }\n'
-        'on go(x: Int) { transition(x, "b") } on ask() { think("?") think("!") } }'
-    )
-    found = lines(report_on(program))
-    assert any("tool `go` has a handler that calls transition()" in line for line in found)
-    assert found[-1] == "P effects: handler `ask` calls think() 2× — can dispatch [go]"
-
-
 # --- termination ---------------------------------------------------------------------------------
 
 FOR = "for-loop with unbounded iterator (add [loop_bound(N)] or use range(0, N) with literal N)"

@@ -192,7 +192,6 @@ def test_color_is_opt_in() -> None:
 
 def test_blocks_come_in_the_order_of_the_cells() -> None:
     program = (
-        "protocol P { roles: a = A, b = B  a -> b: hear(x) }\n"
         "cell A { state m { a -> b } scale { replicas: 2 } state n { c -> d } }\n"
         "cell B { on hear(x: Int) { x } interior { cell C { on f() { emit g() } } } }\n"
     )
@@ -202,7 +201,6 @@ def test_blocks_come_in_the_order_of_the_cells() -> None:
         "n",
         "A/scale",
         "B/composition",
-        "protocol/P",
     ]
     assert summary_lines(report)[-1].startswith("note: verification is per-cell")
 

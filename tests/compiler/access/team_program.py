@@ -1,11 +1,4 @@
-"""A small program with a tenant, and the labels that format 1 records of a source."""
-
-from somac.check import check
-from somac.frontend.diagnostics import Severity
-from somac.manifest import Manifest
-from somac.prove.access.table import access_table
-from somac.verify.access_file import line_text
-from tests.support.programs import load_program
+"""A small program with a tenant."""
 
 TEAMS = """
 cell type Role { variants { Admin, Member } }
@@ -39,30 +32,3 @@ cell A {
 
 def teams(code=""):
     return TEAMS.replace("CODE", code)
-
-
-def table_of(source):
-    program = load_program(source)
-    errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
-    assert not errors, (errors, source)
-    return access_table(program, Manifest())
-
-
-def format_1_text(table):
-    """Return the access file that Soma 0.7.0 writes for a table, without its comments."""
-    policies = [line_text(line) for line in table.lines() if not line.route]
-    routes = [line_text(line) for line in table.lines() if line.route]
-    return "\n".join(["format = 1", "[policies]", *policies, "[routes]", *routes]) + "\n"
-
-
-def described(line):
-    return f"{', '.join(line.operations)} {line.slot}: {', '.join(map(str, line.grants))}"
-
-
-def route_lines(source):
-    return [described(line) for line in table_of(source).lines() if line.route]
-
-
-def policy_lines(source, slot):
-    lines = table_of(source).lines()
-    return [described(line) for line in lines if line.slot == slot and not line.route]
