@@ -1,4 +1,4 @@
-"""Properties implied by `cell property` take effect at run time, and timers keep their order."""
+"""Implied properties take effect at run time, and timers keep their order."""
 
 from __future__ import annotations
 
@@ -11,16 +11,13 @@ from somart.core.jobs.timers import schedule_of
 from tests.support.programs import compile_file
 
 SOURCE = """
-cell property audited { rules { implies [kept] } }
-cell property kept { rules { implies [persistent, immutable] } }
-cell property scratch { rules { implies [local] } }
 cell Store {
     memory {
-        trail: Map<String, Int> [audited]
+        trail: Map<String, Int> [retain(1years)]
         years: Map<String, Int> [retain(7years)]
         copies: Map<String, Int> [replicated(3)]
         here: Map<String, Int> [persistent, local]
-        notes: Map<String, Int> [scratch]
+        notes: Map<String, Int> [local]
         plain: Map<String, Int>
     }
     scale { replicas: 3 shard: copies }
@@ -58,7 +55,7 @@ def test_backends_follow_implied_properties(spec: ProgramSpec, tmp_path: Path) -
         assert app.call("Store", "backends") == [*["sqlite"] * 4, "memory"]
 
 
-def test_a_slot_that_is_local_by_implication_is_not_shared(spec: ProgramSpec) -> None:
+def test_a_slot_that_is_local_is_not_shared(spec: ProgramSpec) -> None:
     slots = spec.cells[-1].soma_slots
     assert {name for name, slot in slots.items() if slot.shared} == {
         "trail",
@@ -76,26 +73,5 @@ def test_timers_are_in_source_order(spec: ProgramSpec) -> None:
     assert timers == [("after", 5000), ("every", 1000), ("after", 2000)]
 
 
-BACKENDS = """
-cell property cached { rules { } }
-cell backend vault { rules { matches [cached] native "file" } }
-cell backend ram { rules { matches [cached, eventual] native "memory" } }
-cell Store {
-    memory {
-        a: Map<String, Int> [cached]
-        b: Map<String, Int> [cached, eventual]
-        c: Map<String, Int> [cached, local]
-        d: Map<String, Int> [cached, ephemeral]
-        e: Map<String, Int> [eventual]
-    }
-    on run() { list(a.backend, b.backend, c.backend, d.backend, e.backend) }
-}
-"""
 
 
-def test_a_custom_backend_determines_persistence(tmp_path: Path) -> None:
-    (tmp_path / "app.cell").write_text(BACKENDS, encoding="utf-8")
-    spec = compile_file(tmp_path / "app.cell")
-    with App(spec, StandaloneEngine(tmp_path / "data")) as app:
-        kept = app.call("Store", "run", [])
-    assert kept == ["sqlite", "memory", "sqlite", "memory", "memory"]

@@ -13,11 +13,6 @@ from somart.core.model.slot_properties import rules_of
 from tests.support.paths import ROOT
 from tests.support.programs import compile_program, load_program
 
-DEFINITIONS = """
-cell property secret { rules { implies [encrypted, sticky] } }
-cell property sticky { rules { implies [immutable] } }
-cell backend disk { rules { matches [versioned] native "sqlite" } }
-"""
 IN_BOTH = ("persistent", "immutable", "versioned", "encrypted", "capacity")
 IN_BOTH += ("max_key_bytes", "max_value_bytes", "max_element_bytes")
 """The fields that `SlotAnnotations` and `SlotRules` share."""
@@ -28,13 +23,13 @@ SAMPLES = [x for x in SAMPLES if not x.startswith(("references", "tenant", "no_t
 def program_with(annotations):
     slot = f"rows: Map<String, Row> [{', '.join(annotations)}]"
     row = "cell type Row { email: String, customer: String }"
-    program = load_program(f"{DEFINITIONS}{row}\ncell A {{ memory {{ {slot} }} }}")
+    program = load_program(f"{row}\ncell A {{ memory {{ {slot} }} }}")
     return program, slots_of(program.cells[-1])["rows"]
 
 
 @pytest.mark.slow
 @settings(max_examples=25)
-@given(st.lists(st.sampled_from([*SAMPLES, "secret", "sticky", "capacity(7)"]), min_size=1))
+@given(st.lists(st.sampled_from([*SAMPLES, "capacity(7)"]), min_size=1))
 def test_the_record_agrees_with_the_runtime(annotations):
     program, slot = program_with(annotations)
     record = slot_annotations(program, slot)
@@ -46,34 +41,18 @@ def test_the_record_agrees_with_the_runtime(annotations):
 
 
 def test_implications_are_transitive_and_not_written():
-    program, slot = program_with(["secret", "retain(1d)"])
-    implied = ("encrypted", "sticky", "persistent", "immutable", "consistent")
+    program, slot = program_with(["retain(1d)"])
+    implied = ("persistent", "immutable", "consistent")
     assert slot_annotations(program, slot).implied == implied
-    assert written_annotations(slot).names == ("secret", "retain")
+    assert written_annotations(slot).names == ("retain",)
 
 
-@pytest.mark.parametrize(
-    ("annotations", "is_persistent"),
-    [(["versioned"], True), (["versioned", "ephemeral"], False), (["encrypted"], False)],
-)
-def test_a_declared_backend_makes_a_slot_persistent(annotations, is_persistent):
-    assert slot_annotations(*program_with(annotations)).persistent is is_persistent
 
 
 def test_the_last_of_a_repeated_limit_counts():
     assert slot_annotations(*program_with(["capacity(5)", "capacity(9)"])).capacity == 9
 
 
-def test_a_pass_sees_an_implied_annotation(soma_on):
-    def explanation(annotation):
-        source = f"""{DEFINITIONS}cell A {{
-            memory {{ rows: Map<String, Int> [persistent, {annotation}] }}
-            on large() {{ rows.values |> filter(x => x > 5) |> take(3) }}
-        }}"""
-        return soma_on(source, "explain").out
-
-    assert "encrypted slot" in explanation("encrypted")
-    assert explanation("secret") == explanation("encrypted")
 
 
 MEANINGFUL = {
