@@ -15,10 +15,8 @@ from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
-from .contracts.memory_budget import check_budget, check_program_budget
-from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
-from .contracts.promise_checks import check_checkers, check_custom, check_promises
+from .contracts.promise_checks import check_promises
 from .contracts.settings import check_settings
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
@@ -39,7 +37,6 @@ from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
-from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
@@ -53,7 +50,7 @@ from .storage.former_names import check_former_names
 from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
 from .storage.query_costs import check_queries
-from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
+from .storage.scale import check_program_scale, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.streamed_files import check_streamed_files
 from .storage.unique_constraints import check_unique
@@ -101,20 +98,14 @@ CELL_PASSES: tuple[CellPass, ...] = (
     check_annotations,
     check_children,
     check_determinism,
-    check_cost,
-    check_models,
     check_faces,
     check_promises,
-    check_custom,
     check_scale,
-    check_agent,
-    check_budget,
 )
 
 PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_verify_config,
     check_definitions,
-    check_checkers,
     check_types,
     check_constraints,
     check_former_names,
@@ -127,7 +118,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_workflows,
     check_single_shard,
     check_program_scale,
-    check_program_budget,
     check_unshared_cells,
     check_id_uses,
     check_streamed_files,
@@ -172,7 +162,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_tenant,
     check_read_policies,
     check_settings,
-    check_exposure,
 )
 
 
@@ -247,9 +236,5 @@ def _run_passes(context: CheckContext) -> Iterator[Diagnostic]:
 
 def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program with an edition from running. From 2028, all do."""
-    if program.has.checked_before_run:
-        diagnostics = check(program, manifest, warns=False)
-        return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
-    context = CheckContext(program, manifest)
-    found = (*check_interpolations(context), *check_ambiguous_names(context))
-    return tuple(under_edition(d, program.edition) for d in found if d.code in ("E208", "A349"))
+    diagnostics = check(program, manifest, warns=False)
+    return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
