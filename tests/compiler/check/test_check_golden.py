@@ -13,7 +13,6 @@ import pytest
 
 from somac.check import check
 from somac.check.codes import CODES, CodeInfo
-from somac.check.report import text_report
 from somac.frontend.diagnostic_renderer import render
 from somac.frontend.diagnostics import Diagnostic
 from somac.load import load_text
@@ -64,12 +63,7 @@ def findings(text: str, name: str, manifest: Manifest) -> tuple[Diagnostic, ...]
 
 
 def shown(diagnostics: Sequence[Diagnostic]) -> str:
-    """Render the codes and diagnostics, then the stdout of `check` if the program loads."""
-    parts = [f"[{d.code}]\n{render(d)}\n" for d in diagnostics]
-    if not any(d.code.startswith("E0") for d in diagnostics):
-        counted = [d for d in diagnostics if d.code in CHECK_CODES and d.code[0] != "A"]
-        parts.append(f"[stdout]\n{text_report(counted)}")
-    return "\n".join(parts)
+    return "\n".join(f"[{d.code}]\n{render(d)}\n" for d in diagnostics)
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda p: p.stem)

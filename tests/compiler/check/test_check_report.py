@@ -7,7 +7,7 @@ import json
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.check.report import full_report, json_report, text_report
+from somac.check.report import full_report, json_report
 from somac.frontend.diagnostics import Diagnostic, Severity
 
 ERROR = Diagnostic("E110", Severity.ERROR, "duplicate", kind="duplicate_slot", fix="rename")
@@ -22,28 +22,30 @@ PROVEN = Diagnostic(
 
 
 def test_nothing_to_report() -> None:
-    assert text_report([]) == "✓ All checks passed.\n"
+    assert full_report([]) == "✓ All checks passed.\n"
 
 
 def test_notes_do_not_count() -> None:
-    assert text_report([PROVEN]) == "✓ proven\n    detail\n✓ All checks passed (1 note).\n"
-    assert text_report([PROVEN, PROVEN]).endswith("✓ All checks passed (2 notes).\n")
+    assert full_report([PROVEN]) == "✓ proven\n    detail\n✓ All checks passed (1 note).\n"
+    assert full_report([PROVEN, PROVEN]).endswith("✓ All checks passed (2 notes).\n")
 
 
 def test_warnings_come_before_errors() -> None:
-    assert text_report([ERROR, WARNING, NOTE, ADVISORY, PROVEN]).splitlines() == [
+    assert full_report([ERROR, WARNING, NOTE, ADVISORY, PROVEN]).splitlines() == [
         "warning: unknown",
+        "  = fix: remove",
         "note: added",
         "advisory: cost",
         "✓ proven",
         "    detail",
         "error: duplicate",
-        "✗ 1 error(s), 3 warning(s).",
+        "  = fix: rename",
+        "✗ 1 error(s), 2 warning(s).",
     ]
 
 
 def test_only_warnings() -> None:
-    assert text_report([NOTE]).splitlines()[-1] == "✓ 1 warning(s), no errors."
+    assert full_report([WARNING]).splitlines()[-1] == "✓ 1 warning(s), no errors."
 
 
 def test_json_keeps_prefixes_and_counts_notes() -> None:
@@ -77,7 +79,7 @@ def test_empty_json_report() -> None:
 @given(st.lists(st.sampled_from([ERROR, WARNING, NOTE, ADVISORY, PROVEN]), max_size=8))
 @settings(max_examples=40, deadline=None)
 def test_every_finding_is_shown_once(found: list[Diagnostic]) -> None:
-    text = text_report(found)
+    text = full_report(found)
     report = json.loads(json_report(found))
     assert text.count("error: duplicate") == report["error_count"] == found.count(ERROR)
     assert len(found) == report["error_count"] + report["warning_count"]

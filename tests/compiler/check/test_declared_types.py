@@ -2,8 +2,6 @@
 
 import pytest
 
-from somac.load import load_text
-from somac.reports.describe import describe
 from somart.core.errors import SomaError
 from tests.compiler.check.checked_programs import app_of, errors, findings
 
@@ -90,12 +88,3 @@ def test_a_call_with_too_few_or_too_many_arguments_is_rejected():
     cell = "cell A {{ on f(a: Int, b: Int = 1) {{ a }} on g() {{ {} }} }}"
     assert errors(cell.format("f(1) f(1, 2)")) == []
     assert errors(cell.format("f()")) == errors(cell.format("f(1, 2, 3)")) == ["E203"]
-
-
-def test_describe_shows_defaults_and_records():
-    outline = describe(load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }").program)
-    assert outline["cells"][0]["handlers"][0]["params"] == [
-        {"name": "a", "type": "Order"},
-        {"default": "5", "name": "b", "type": "Int"},
-    ]
-    assert outline["records"][0]["fields"][2] == {"name": "note", "type": "String?"}

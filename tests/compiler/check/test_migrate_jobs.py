@@ -13,10 +13,11 @@ cell Shop {
     on charge(id: String, cents: Int) [outside] { cents }
     on charge_done(id: String, cents: Int, answer: Any) { paid.set(id, 1) }
     on unused(id: String) { id }
-    interior {
-        cell Mail { on send() { later deliver() } on deliver() { 1 } }
-        cell Desk { face { signal send() signal deliver() } on send() { 1 } on deliver() { 1 } }
-    }
+    interior { cell Mail {
+        face { signal send()  signal deliver() }
+        on send() { later deliver() }
+        on deliver() { 1 }
+    } }
 }
 """
 FAILED = "on charge_failed(id: String, cents: Int, error: Map) { 0 } on unused"
@@ -49,12 +50,16 @@ def findings(tmp_path, capsys):
         ({" [outside]": ""}, "breaks", "'charge_done' would not be called"),
         ({", 5": "", ", cents: Int": "", "{ cents }": "{ 1 }"}, "breaks", "no parameter `cents`"),
         ({"5": "5, 1", "cents: Int": "cents: Int, fee: Int"}, "breaks", "requires `fee`"),
-        ({"cents: Int": "cents: String"}, "breaks", "'cents: Int' to 'cents: String'"),
+        ({"5": '"5"', "cents: Int": "cents: String"}, "breaks", "'cents: Int' to 'cents: String'"),
         ({"later charge(id, 5)": "id"}, "breaks", "'Shop' no longer enqueues jobs"),
         ({"cents: Int": "cents: Int, note: String?"}, "adds", "optional parameter 'note'"),
         ({"cents: Int": "cents: Float?"}, "stop", "may hold values that old nodes cannot read"),
         ({"cents": "amount"}, "adds", "pass 'cents' to 'amount'"),
-        ({"id: String, cents: Int": "cents: Int, id: String"}, "adds", "of version 0.1 would"),
+        (
+            {"id, 5": "5, id", "id: String, cents: Int": "cents: Int, id: String"},
+            "adds",
+            "of version 0.1 would",
+        ),
         ({"on unused": FAILED}, "adds", "its callback 'charge_failed' is new"),
     ],
 )
@@ -69,4 +74,10 @@ def test_harmless_changes_are_not_reported(findings):
 
 
 def test_jobs_that_end_with_the_process_cannot_be_stranded(findings):
-    assert findings({"charge": "bill"}, OLD.replace("persistent", "ephemeral")) == []
+    assert (
+        findings(
+            {"charge": "bill"},
+            OLD.replace("persistent", "ephemeral").replace("Shop", "Shop [local]"),
+        )
+        == []
+    )

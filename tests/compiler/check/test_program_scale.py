@@ -1,8 +1,6 @@
 """A top-level `scale` reaches every cell, and `check` reports a cell that stays on its node."""
 
 import pytest
-from somart.backends.placement import database_scale
-from somart.schema.model import schema_of
 
 from somac.check import check
 from somac.cli import run_command
@@ -11,6 +9,8 @@ from somac.docgen.program_page import program_page
 from somac.formatter import format_text
 from somac.load import load, load_text
 from somac.manifest import Manifest
+from somart.core.backends.placement import database_scale
+from somart.core.schema.model import schema_of
 from somart.core.schema.scale_changes import scale_changes
 from tests.compiler.check.checked_programs import errors, findings
 from tests.support.programs import compile_text

@@ -25,6 +25,7 @@ cell Shop {
     on visit(who: String) { visits.set(who, 1) who }
     interior {
         cell Till {
+            face { signal sell(what: String, n: Int)  signal rolls() }
             memory { sold: Map<String, Int> [persistent] }
             on sell(what: String, n: Int) {
                 sold.set(what, (sold.get(what) ?? 0) + n)
@@ -32,7 +33,6 @@ cell Shop {
             }
             on rolls() { random(1000000) }
         }
-        cell Desk { face { signal sell(what: String, n: Int)  signal rolls() } }
     }
 }
 """

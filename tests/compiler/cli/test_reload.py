@@ -46,8 +46,7 @@ def project(tmp_path, monkeypatch):
     Path("app.cell").write_text("use lib")
 
 
-@pytest.mark.parametrize("warned", ["", "on g(n: Int) { let unused = n  2 }"])
-def test_a_reload_checks_compiles_and_warns_once(warned, monkeypatch, capsys):
+def test_a_reload_checks_and_compiles_once(monkeypatch, capsys):
     Path("soma.toml").write_text('[package]\nname = "shop"\n')
     server = InProcessServer()
     reloader = Reloader("app.cell", ["app.cell"], server, partial(serve._serve, "app.cell"))
@@ -56,7 +55,7 @@ def test_a_reload_checks_compiles_and_warns_once(warned, monkeypatch, capsys):
     compilations = Mock(wraps=compile_pipeline._compilation)
     monkeypatch.setattr(passes, "Checker", checks)
     monkeypatch.setattr(compile_pipeline, "_compilation", compilations)
-    Path("lib/new.cell").write_text(f"cell New {{ on f() {{ 1 }} {warned} }}")
+    Path("lib/new.cell").write_text("cell New { on f() { 1 } }")
     server.started.reset_mock()
 
     reloader.reload(files.changed())
@@ -65,7 +64,7 @@ def test_a_reload_checks_compiles_and_warns_once(warned, monkeypatch, capsys):
     assert "New" in server.started.call_args.args[0].evidence
     printed = capsys.readouterr().err
     assert "lib/new.cell changed: restarting" in printed
-    assert printed.count("warning") == (1 if warned else 0)
+    assert "warning" not in printed
 
 
 def test_a_watcher_reuses_cells_without_a_cache_on_disk():

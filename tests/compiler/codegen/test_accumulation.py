@@ -22,9 +22,9 @@ LOOPS = {
 }
 
 
-def app_of(start, step):
+def app_of(start, step, piece_type="String"):
     text = f"""cell A {{
-        on run(n: Int, piece: Any) {{
+        on run(n: Int, piece: {piece_type}) {{
             let acc = {start}
             for i in range(0, n) {{ {step} }}
             acc
@@ -73,17 +73,17 @@ def test_an_aliased_list_is_copied():
 
 
 def test_values_of_other_types_keep_their_meaning():
-    with app_of("piece", "acc += piece") as app:
+    with app_of("piece", "acc += piece", "Any") as app:
         assert app.A.run(2, 5) == 15
     with (
-        app_of('""', "acc = acc + piece") as app,
+        app_of('""', "acc = acc + piece", "Any") as app,
         pytest.raises(SomaError, match="cannot add String and Int"),
     ):
         app.A.run(1, 5)
-    with app_of("map(piece, n)", 'acc = with(acc, "k", i)') as app:
+    with app_of("map(piece, n)", 'acc = with(acc, "k", i)', "Any") as app:
         assert app.A.run(2, "p") == {"p": 2, "k": 1}
     with (
-        app_of("map(piece, x => x)", 'acc = with(acc, "k", i)') as app,
+        app_of("map(piece, x => x)", 'acc = with(acc, "k", i)', "Any") as app,
         pytest.raises(SomaError, match="with expects"),
     ):
         app.A.run(1, [1])

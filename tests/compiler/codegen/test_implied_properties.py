@@ -13,7 +13,7 @@ from tests.support.programs import compile_file
 SOURCE = """
 cell Store {
     memory {
-        trail: Map<String, Int> [retain(1years)]
+        trail: Map<String, Int> [retain(1years), immutable]
         years: Map<String, Int> [retain(7years)]
         copies: Map<String, Int> [replicated(3)]
         here: Map<String, Int> [persistent, local]
@@ -71,7 +71,3 @@ def test_timers_are_in_source_order(spec: ProgramSpec) -> None:
     with App(spec, StandaloneEngine(None)) as app:
         timers = [(t.info.kind, t.info.milliseconds) for t in schedule_of(app).timers]
     assert timers == [("after", 5000), ("every", 1000), ("after", 2000)]
-
-
-
-

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
-from somac.frontend.syntax.ast_dump import dump
+from tests.compiler.frontend.ast_dump import dump
 from tests.compiler.frontend.frontend_snippets import errors_of, module_of, parse_text, section_of
 from tests.support.module_printer import print_module
 

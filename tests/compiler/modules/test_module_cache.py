@@ -4,8 +4,8 @@ import pytest
 
 from somac.cli.pipeline import module_cache
 from somac.frontend.parser import parse
-from somac.frontend.syntax.ast_dump import dump
 from somac.load import load
+from tests.compiler.frontend.ast_dump import dump
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

@@ -74,7 +74,7 @@ def test_declared_types_give_the_order():
 def test_rows_of_inferred_types_are_ordered_by_them():
     rows = 'split("10 9", " ") |> map(n => map("n", n))'
     assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["10", "9"]
-    assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": "1", "count": 1}]
+    assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": 1, "count": 1}]
 
 
 def test_variants_compare_and_int_groups_keep_their_keys():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from somac.reports.describe import describe
+from somac.resolve.annotations.scale_settings import scale_json
 from tests.compiler.resolve.program_runner import (
     about_termination,
     advice,
@@ -150,5 +150,5 @@ def test_scale_sections_are_merged() -> None:
     text = """cell A { memory { s: Map [ephemeral] } on f() { 1 }
         scale { shard: s replicas: 3 } scale { consistency: eventual } }"""
     assert errors(text) == []
-    (cell,) = describe(load_program(text))["cells"]
-    assert cell["scale"] == {"consistency": "eventual", "replicas": 3, "shard": "s"}
+    (cell,) = load_program(text).cells
+    assert scale_json(cell) == {"consistency": "eventual", "replicas": 3, "shard": "s"}

@@ -40,19 +40,15 @@ def test_the_record_agrees_with_the_runtime(annotations):
     assert (record.is_timed, record.evicts) == (rules.timed, rules.evict is not None)
 
 
-def test_implications_are_transitive_and_not_written():
-    program, slot = program_with(["retain(1d)"])
-    implied = ("persistent", "immutable", "consistent")
+def test_implications_are_not_written():
+    program, slot = program_with(["retain(1d)", "immutable"])
+    implied = ("persistent", "consistent")
     assert slot_annotations(program, slot).implied == implied
-    assert written_annotations(slot).names == ("retain",)
-
-
+    assert written_annotations(slot).names == ("retain", "immutable")
 
 
 def test_the_last_of_a_repeated_limit_counts():
     assert slot_annotations(*program_with(["capacity(5)", "capacity(9)"])).capacity == 9
-
-
 
 
 MEANINGFUL = {

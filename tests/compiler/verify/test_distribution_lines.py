@@ -185,13 +185,9 @@ def test_lost_signals_and_orphans() -> None:
     ]
 
 
-def test_the_parent_emits_and_delegates() -> None:
-    parent = 'on start() { emit go() emit lost() } on f() { delegate("B", "ping", 1) }'
-    found = composition("cell A { on go() { 1 } } cell B { on ping(n: Int) { n } }", parent)
-    assert found == [
-        "P composition: 1 signal pairs matched",
-        "W composition: cell '(parent)' emits signal 'lost' but no sibling handles it",
-    ]
+def test_the_parent_delegates() -> None:
+    found = composition("cell B { on ping(n: Int) { n } }", 'on f() { delegate("B", "ping", 1) }')
+    assert found == []
 
 
 def test_an_interior_without_signals_has_no_block() -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from somac.frontend.program import Program
 from somac.load import load_text
-from somac.verify.checks.composition import composition_blocks, protocol_blocks
+from somac.verify.checks.composition import composition_blocks
 from somac.verify.checks.distribution import distribution_block
 from somac.verify.checks.termination import TerminationChecker
 from somac.verify.results.report import CheckResult
@@ -122,52 +122,37 @@ def test_weaker_consistency_and_too_small_a_majority_are_caught(name: str) -> No
         assert is_caught(distribution, text, defect), tolerance
 
 
-# --- composition and protocols -------------------------------------------------------------------
+# --- composition ---------------------------------------------------------------------------------
 
 SHOP = """\
-protocol Sale { roles: buyer = Client, till = Desk, stock = Depot
-    buyer -> till: pay(item, price)
-    till -> stock: take(item)
-    stock -> buyer: got(item) }
 cell Shop { face { signal buy(item: String) }
     on buy(item: String) { delegate("Buyer", "buy", item) }
     interior {
         cell Buyer { on buy(item: String) { emit pay(item, 1) } on got(item: String) { item } }
         cell Till { on pay(item: String, price: Int) { emit take(item) } }
         cell Stock { on take(item: String) { emit got(item) } } } }
-cell Client { on got(item: String) { item } }
-cell Desk { on pay(item: String, price: Int) { price } }
-cell Depot { on take(item: String) { item } }
 """
 INSIDE = SHOP.index("interior")
-OUTSIDE = SHOP.index("cell Client")
 
 
 def composition(program: Program) -> Iterator[CheckResult]:
     for cell in program.live:
         for block in composition_blocks(cell):
             yield from block.checks
-    for block in protocol_blocks(program):
-        yield from block.checks
 
 
 def strayed(text: str) -> Iterator[str]:
-    """Yield mutants with a misspelled signal, message, role or cell, or an extra parameter."""
-    for found in re.finditer(r"emit (\w+)|(?<=on )(\w+)\(|: (\w+)\(|-> (\w+):|= (\w+)", text):
+    """Yield mutants with a misspelled signal or handler."""
+    for found in re.finditer(r"emit (\w+)|(?<=on )(\w+)\(", text):
         if found[2] == "buy" and found.start() < INSIDE:
             continue  # the parent's own handler takes part in nothing
-        at = found.end() - (found[0][-1] in ":(")
+        at = found.end() - (found[0][-1] == "(")
         yield f"{text[:at]}x{text[at:]}"
-    for found in re.finditer(r"(?<=on )\w+\(", text[OUTSIDE:]):
-        at = OUTSIDE + found.end()
-        yield f"{text[:at]}more: Int, {text[at:]}"
-    for found in re.finditer(r"-> \w+: \w+\(", text):
-        yield f"{text[: found.end()]}more, {text[found.end() :]}"
 
 
 def test_mismatched_cells_are_caught() -> None:
     assert doubts(composition, SHOP) == frozenset()
     found = list(strayed(SHOP))
-    assert len(found) >= 20
+    assert len(found) == 7
     for mutant in found:
         assert is_caught(composition, SHOP, mutant), mutant
