@@ -17,7 +17,7 @@ module.exports = grammar({
 
     cell: ($) =>
       prec(2, seq("cell", optional(field("kind", $.kind)), field("name", $.identifier), repeat($._head), $.block)),
-    kind: () => choice("agent", "type", "property", "checker", "backend", "builtin", "test"),
+    kind: () => choice("type", "test"),
     _head: ($) => choice($.list, $.operator, $.identifier),
 
     block: ($) => seq("{", repeat(choice($.cell, $.handler, $.machine, $._element)), "}"),
@@ -56,9 +56,8 @@ module.exports = grammar({
     keyword: () =>
       choice(
         "if", "else", "for", "in", "while", "match", "return", "break", "continue", "try", "catch",
-        "let", "require", "ensure", "every", "after", "where", "given", "promise", "tool", "agent",
-        "await", "interior", "connect", "assert", "contradicts", "implies", "requires", "mutex_group",
-        "variants"
+        "let", "require", "ensure", "every", "after", "where", "promise", "await", "interior",
+        "assert", "variants"
       ),
     boolean: () => choice("true", "false"),
 

@@ -20,9 +20,8 @@ from somac.manifest import Manifest, parse_manifest
 
 FOLDER = Path(__file__).with_name("wrong")
 PROGRAMS = sorted(FOLDER.glob("*.cell"))
-MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
 # An oversized file, an unreadable file, an import, and the codes that only `verify` reports.
-NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "W286", "A412"}
+NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "W286"}
 NOT_IN_A_TEXT |= {"E005", "A438"}  # see test_traps.py
 NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/compiler/modules
 NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/runtime/policies
@@ -50,7 +49,7 @@ CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEN
 def diagnose(program: Path) -> tuple[Diagnostic, ...]:
     """Return all diagnostics for a program and its optional manifest `NNN_name.toml`."""
     beside = program.with_suffix(".toml")
-    text = beside.read_text("utf-8") if beside.exists() else MODELS
+    text = beside.read_text("utf-8") if beside.exists() else ""
     manifest, about = parse_manifest(text, Path("soma.toml"), program.stem)
     return (*about, *findings(program.read_bytes().decode("utf-8"), program.name, manifest))
 
@@ -88,7 +87,7 @@ def test_every_code_is_covered() -> None:
 
 @pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
 def test_documented_examples_trigger_their_code(info: CodeInfo) -> None:
-    manifest, _ = parse_manifest(MODELS, Path("soma.toml"), "golden")
+    manifest = Manifest()
     if info.wrong:
         assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest)}
     if info.right:

@@ -168,10 +168,10 @@ def test_an_every_timer_may_use_a_calendar_schedule(rhythm: str, calendar: n.Cal
 
 
 def test_handler_return_type() -> None:
-    handler = section_of("on f(a: Int, state: x.y,) -> Map<Int> [native record] { }")
+    handler = section_of("on f(a: Int, state: x.y,) -> Map<Int> [native scan] { }")
     params = (n.Param("a", INT), n.Param("state", n.TypeRef("x.y")))
     returns = n.TypeRef("Map", (INT,))
-    assert handler == n.Handler("f", params, ("native", "record"), n.Block(()), returns)
+    assert handler == n.Handler("f", params, ("native", "scan"), n.Block(()), returns)
 
 
 def test_handler_annotations_accept_arguments() -> None:

@@ -147,6 +147,5 @@ class Chat(_ChatBase):
             TransitionSpec("delivered", "read"),
             TransitionSpec("*", "expired"),
         ),
-        any_id=True,
         shared=True,
     )

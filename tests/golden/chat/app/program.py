@@ -10,7 +10,6 @@ from ._somart import App as BaseApp
 from ._somart import (
     Cell,
     DeferredCells,
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     SettingSpec,
@@ -69,12 +68,7 @@ PROGRAM = ProgramSpec(
         "Chat.history": "The messages of a room that have not expired, oldest first.",
         "_soma_settings": "How long a message stays in the history.",
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
+    states_edition=True,
     settings=(
         SettingSpec(
             name="CHAT_RETENTION",

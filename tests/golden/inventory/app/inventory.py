@@ -123,11 +123,7 @@ class Inventory(_InventoryBase):
         **_PLANS.layout("Inventory.stock"),
     )
     orders = SlotDecl(
-        "orders",
-        "Map<String, Map>",
-        (Prop("persistent"), Prop("consistent")),
-        shared=True,
-        **_PLANS.layout("Inventory.orders"),
+        "orders", "Map<String, Map>", (Prop("persistent"), Prop("consistent")), shared=True
     )
     order = MachineDecl(
         "order",
@@ -137,7 +133,6 @@ class Inventory(_InventoryBase):
             TransitionSpec("reserved", "shipped"),
             TransitionSpec("reserved", "released"),
         ),
-        any_id=True,
         shared=True,
     )
 

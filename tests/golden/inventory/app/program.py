@@ -10,7 +10,6 @@ from ._somart import App as BaseApp
 from ._somart import (
     Cell,
     DeferredCells,
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     SourceMap,
@@ -71,12 +70,6 @@ PROGRAM = ProgramSpec(
     comments={
         "Inventory.reserve": "One transaction: the order, its state and the stock change together or not at all."
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
     package=__package__,
     app_class=App,
 )

@@ -148,12 +148,7 @@ class JobQueue(_JobQueueBase):
         shared=True,
         **_PLANS.layout("JobQueue.jobs"),
     )
-    workers = SlotDecl(
-        "workers",
-        "Map<String, Int>",
-        (Prop("ephemeral"), Prop("local")),
-        **_PLANS.layout("JobQueue.workers"),
-    )
+    workers = SlotDecl("workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
     job_lifecycle = MachineDecl(
         "job_lifecycle",
         "queued",
@@ -167,6 +162,5 @@ class JobQueue(_JobQueueBase):
             TransitionSpec("claimed", "cancelled"),
             TransitionSpec("*", "expired"),
         ),
-        any_id=True,
         shared=True,
     )

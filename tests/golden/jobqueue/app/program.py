@@ -10,7 +10,6 @@ from ._somart import App as BaseApp
 from ._somart import (
     Cell,
     DeferredCells,
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     SettingSpec,
@@ -70,12 +69,7 @@ PROGRAM = ProgramSpec(
     comments={
         "JobQueue.claim": "Gives the next job to a worker, or responds with 204 if there is none."
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
+    states_edition=True,
     settings=(SettingSpec(name="JOB_ATTEMPTS", type="Int [ge(1)]", default=("int", "3")),),
     package=__package__,
     app_class=App,

@@ -93,9 +93,4 @@ class KeyValue(_KeyValueBase):
         shared=True,
         **_PLANS.layout("KeyValue.entries"),
     )
-    reads = SlotDecl(
-        "reads",
-        "Map<String, Int>",
-        (Prop("ephemeral"), Prop("local")),
-        **_PLANS.layout("KeyValue.reads"),
-    )
+    reads = SlotDecl("reads", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))

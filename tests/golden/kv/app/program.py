@@ -10,7 +10,6 @@ from ._somart import App as BaseApp
 from ._somart import (
     Cell,
     DeferredCells,
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     SourceMap,
@@ -69,12 +68,6 @@ PROGRAM = ProgramSpec(
     comments={
         "KeyValue.write": "PUT /kv/KEY?version=3 writes only if the entry still has version 3 (0: must be new)."
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
     package=__package__,
     app_class=App,
 )

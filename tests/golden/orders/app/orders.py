@@ -187,13 +187,7 @@ class Orders(_OrdersBase):
             raise ops.rejected(404, f"no order {id_}")
         return ops.typed(std.with_(found, "status", await self.get_status_async(id_)))
 
-    customers = SlotDecl(
-        "customers",
-        "Map<String, Customer>",
-        (Prop("persistent"),),
-        shared=True,
-        **_PLANS.layout("Orders.customers"),
-    )
+    customers = SlotDecl("customers", "Map<String, Customer>", (Prop("persistent"),), shared=True)
     orders = SlotDecl(
         "orders",
         "Map<String, Order>",
@@ -209,6 +203,5 @@ class Orders(_OrdersBase):
             TransitionSpec("paid", "refunded"),
             TransitionSpec("open", "cancelled"),
         ),
-        any_id=True,
         shared=True,
     )

@@ -74,16 +74,8 @@ PROGRAM = ProgramSpec(
         "Orders.appoint": "Grants a role, effective at the customer's next login.",
         "Orders.paid": "The provider repeats an event until it gets a 200. Its events vary, so they have no record.",
     },
-    edition="2028",
-    exposure=Exposure(
-        offers=(("Orders", "changes", ("order_changed",), False),),
-        no_broadcast=True,
-        dashboard_token=True,
-    ),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
+    states_edition=True,
+    exposure=Exposure(offers=(("Orders", "changes", ("order_changed",), False),)),
     package=__package__,
     app_class=App,
 )

@@ -191,12 +191,7 @@ class PricingEngine(_PricingEngineBase):
         shared=True,
         **_PLANS.layout("PricingEngine.greeks"),
     )
-    price_cache = SlotDecl(
-        "price_cache",
-        "Map<String, Float>",
-        (Prop("ephemeral"), Prop("local")),
-        **_PLANS.layout("PricingEngine.price_cache"),
-    )
+    price_cache = SlotDecl("price_cache", "Map<String, Float>", (Prop("ephemeral"), Prop("local")))
     trade_lifecycle = MachineDecl(
         "trade_lifecycle",
         "pending",
@@ -212,6 +207,5 @@ class PricingEngine(_PricingEngineBase):
             TransitionSpec("retrying", "failed"),
             TransitionSpec("*", "eod_frozen"),
         ),
-        any_id=True,
         shared=True,
     )

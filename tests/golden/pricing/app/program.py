@@ -10,7 +10,6 @@ from ._somart import App as BaseApp
 from ._somart import (
     Cell,
     DeferredCells,
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     SourceMap,
@@ -72,12 +71,7 @@ PROGRAM = ProgramSpec(
         "PricingEngine.confirm": "Each handler is one transaction: for an unknown trade, the 404 also undoes the transition.",
         "PricingEngine.freeze": "Ends the day by freezing the unfinished trades, and returns their number.",
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
+    states_edition=True,
     package=__package__,
     app_class=App,
 )

@@ -384,12 +384,10 @@ class Accounts(_AccountsBase):
         "Map<String, String>",
         (Prop("persistent"), Prop("ttl", 1800000)),
         shared=True,
-        **_PLANS.layout("Accounts.token_hashes"),
     )
     email_changes = SlotDecl(
         "email_changes",
         "Map<String, EmailChange>",
         (Prop("persistent"), Prop("ttl", 1800000)),
         shared=True,
-        **_PLANS.layout("Accounts.email_changes"),
     )

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from ._somart import App as BaseApp
 from ._somart import (
-    Exposure,
     ManifestSpec,
     ProgramSpec,
     ServeSpec,
@@ -84,13 +83,7 @@ PROGRAM = ProgramSpec(
         "Accounts.change_email": "Confirm a new address with its mailed link.",
         "_soma_settings": "Links start with this setting, and not with a request's Host, which an attacker can choose.",
     },
-    edition="2028",
-    exposure=Exposure(no_broadcast=True, dashboard_token=True),
     has_external_calls=True,
-    isolates_tests=True,
-    strict_job_status=True,
-    unique_per_handler=True,
-    needs_start_hook=True,
     file_links=(
         ({"mail": (1,), "orgs": (2,)}, "", {}),
         ({}, "", {}),
