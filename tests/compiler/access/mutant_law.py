@@ -16,9 +16,9 @@ from somac.frontend.diagnostics import Severity
 from somac.frontend.parser import parse
 from somac.load import load, load_text
 from somac.manifest import load_manifest
+from somac.resolve.access.entry_names import route_name
 from somac.resolve.access.rights import rights_of
 from somac.resolve.code.effects import effects_of
-from somac.verify.access_table import route_name
 from tests.compiler.access.code_mutants import mutants_of
 from tests.support.commands import call_soma
 

@@ -45,19 +45,19 @@ def test_a_missing_handler_is_added_as_the_last_section() -> None:
     assert messages(text) == ["added handler: on book(id: String, m: Map<String, Int>) { ... }"]
     assert fixed(text) == text.removesuffix("}\n") + (
         "\n    on book(id: String, m: Map<String, Int>) {\n"
-        '        return map("status", "ok")\n    }\n}\n'
+        '        fail(501, "not implemented")\n    }\n}\n'
     )
 
 
 def test_single_line_cell_keeps_its_layout() -> None:
     text = "cell A { face { signal f() } } // after"
-    wanted = 'cell A { face { signal f() } on f() { return map("status", "ok") } } // after'
+    wanted = 'cell A { face { signal f() } on f() { fail(501, "not implemented") } } // after'
     assert fixed(text) == wanted
 
 
 def test_line_endings_and_indentation_are_preserved() -> None:
     text = "cell A {\r\n\tface {\r\n\t\tsignal f()\r\n\t}\r\n}\r\n"
-    added = '\r\n\ton f() {\r\n\t\treturn map("status", "ok")\r\n\t}\r\n}\r\n'
+    added = '\r\n\ton f() {\r\n\t\tfail(501, "not implemented")\r\n\t}\r\n}\r\n'
     assert fixed(text) == text.removesuffix("}\r\n") + added
 
 
@@ -102,7 +102,7 @@ def test_signals_on_one_line() -> None:
 def test_cells_of_an_interior_are_repaired_too() -> None:
     text = "cell A {\n    interior {\n        cell B {\n            face { signal f() }\n"
     text += "        }\n    }\n}\n"
-    assert '\n\n            on f() {\n                return map("status", "ok")\n' in fixed(text)
+    assert '\n\n            on f() {\n                fail(501, "not implemented")\n' in fixed(text)
 
 
 def test_fix_is_idempotent() -> None:

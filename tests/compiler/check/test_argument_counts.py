@@ -130,8 +130,7 @@ NETWORK = {
 LIBRARY = {
     name: builtin
     for name, builtin in BUILTINS.items()
-    if builtin.supported
-    and builtin.convention != "context"
+    if builtin.convention != "context"
     and not builtin.effects & Effect.SESSION
     and name
     not in NETWORK
@@ -151,7 +150,7 @@ def outcome(name, args):
 
 
 def test_every_builtin_declares_its_arity():
-    unlimited = {name for name, b in BUILTINS.items() if b.supported and b.max_args is None}
+    unlimited = {name for name, b in BUILTINS.items() if b.max_args is None}
     pairs = {name for name, b in BUILTINS.items() if b.pairs is not None}
     assert unlimited == ANY_NUMBER | pairs
     assert not ANY_NUMBER & pairs

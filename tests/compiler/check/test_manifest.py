@@ -50,14 +50,6 @@ def test_every_section_is_read() -> None:
         never = ["open"]
         [cluster]
         seeds = ["a:1"]
-        [agent]
-        model = "large"
-        [models.small]
-        provider = "ollama"
-        capabilities = ["vision"]
-        [compute]
-        backend = "threads"
-        parallel = { handlers = ["f"] }
         [dependencies]
         x = "1.0"
     """
@@ -67,11 +59,12 @@ def test_every_section_is_read() -> None:
     assert manifest.serve.cors == ("https://a.example",)
     assert (manifest.serve.max_body, manifest.serve.timeout) == (1000, 2.5)
     assert manifest.verify["after"] == {"done": {"never": ["open"]}}
-    assert manifest.models["small"].capabilities == ("vision",)
-    assert manifest.compute.parallel == ("f",)
     assert manifest.peers == {"a": "host:8082"}
-    assert manifest.agent is not None
-    assert manifest.agent.model == "large"
+
+
+def test_a_package_needs_no_name() -> None:
+    manifest, found = parse_manifest("[verify]\ndeadlock_free = true\n", PATH, "app")
+    assert (manifest.package.name, found) == ("app", ())
 
 
 def test_cors_accepts_a_single_string() -> None:
@@ -87,10 +80,8 @@ def test_cors_accepts_a_single_string() -> None:
         ('package = "a"', "E271"),
         ("[package]\nname = true", "E271"),
         ('[package]\nname = "a"\n[serve]\nmax_body = true', "E271"),
-        ('[package]\nname = "a"\n[models]\nm = 1', "E271"),
         ('[package]\nname = "a"\n[peers]\nm = 1', "E271"),
         ('[package]\nname = "a"\n[verify]\nafter = 1', "E271"),
-        ("", "W271"),
         ('[package]\nname = "a"\n[unknown]\n', "W272"),
     ],
 )
@@ -123,9 +114,9 @@ def test_arbitrary_input_does_not_crash_the_parser(text: str) -> None:
 
 
 def test_unknown_keys_are_uncounted_warnings() -> None:
-    assert codes('[package]\nname = "a"\n[agnet]\n') == ["W272"]
-    _, (found,) = parse_manifest('[package]\nname = "a"\n[agnet]\n', PATH, "app")
-    assert found.hint == "did you mean 'agent'?"
+    assert codes('[package]\nname = "a"\n[sevre]\n') == ["W272"]
+    _, (found,) = parse_manifest('[package]\nname = "a"\n[sevre]\n', PATH, "app")
+    assert found.hint == "did you mean 'serve'?"
     assert not found.counted
 
 

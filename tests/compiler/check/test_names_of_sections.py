@@ -21,8 +21,8 @@ def test_contextual_keywords_are_valid_identifiers() -> None:
         n
     }}
     on kept(n: Int) {{
-        agent.set("a", n)
-        after.set("a", agent.get("a") - 1)
+        promise.set("a", n)
+        after.set("a", promise.get("a") - 1)
         let where = after.get("a")
         "{{where}}"
     }}

@@ -63,7 +63,7 @@ def cached_programs() -> list[Path]:
 def test_the_cache_holds_the_compiled_program(compilings: list[str]) -> None:
     assert served() == served()
     assert len(compilings) == 1
-    assert served().spec().evidence["Shop"].slots > 0
+    assert "Shop" in served().spec().promises
 
 
 CHANGES = {
@@ -121,7 +121,7 @@ def test_a_new_file_that_changes_an_import_is_compiled(use: str, added: str) -> 
     assert cached_programs()
     Path(added).parent.mkdir(parents=True, exist_ok=True)
     Path(added).write_text("cell More { on more() { 1 } }")
-    assert "More" in served().evidence
+    assert "More" in served().promises
 
 
 def test_a_large_program_with_windows_line_ends_is_cached(compilings: list[str]) -> None:

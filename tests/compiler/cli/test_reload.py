@@ -61,7 +61,7 @@ def test_a_reload_checks_and_compiles_once(monkeypatch, capsys):
     reloader.reload(files.changed())
 
     assert (checks.call_count, compilations.call_count) == (1, 1)
-    assert "New" in server.started.call_args.args[0].evidence
+    assert "New" in server.started.call_args.args[0].promises
     printed = capsys.readouterr().err
     assert "lib/new.cell changed: restarting" in printed
     assert "warning" not in printed

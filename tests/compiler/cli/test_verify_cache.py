@@ -72,7 +72,7 @@ def test_another_runtime_invalidates_the_cache(program, runs, monkeypatch) -> No
 
 def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
-    verify_files(["app.cell"], Wanted())
+    verify_files(["app.cell"], Wanted(full=True))
     assert "`soma check` finds 1 error in app.cell\n" in capsys.readouterr().err
     with closing(RunMonitor()) as monitor:
         run = verify._VerifyRun(["app.cell"], verify.PAGE, monitor)

@@ -16,9 +16,9 @@ import jsonschema
 import pytest
 import yaml
 
-from somac.check.contracts.memory_budget import size_in_bytes
 from somac.cli import run_command
 from somac.deploy.settings import host_name
+from somac.resolve.annotations.scale_settings import size_in_bytes
 
 STRICT = json.loads((Path(__file__).parent / "kubernetes-1.33.json").read_text(encoding="utf-8"))
 """The Kubernetes schemas (`api/openapi-spec/swagger.json`) of the generated kinds, with unknown

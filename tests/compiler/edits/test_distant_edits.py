@@ -53,7 +53,7 @@ OF_USED_PARTS = """
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
     Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies
-    _contested_names _costs_by_plans _defines_unique _has_converging_cell _resolver
+    _contested_names _costs_by_plans _has_converging_cell _resolver
     backfills_of batched_reads call_graph effects_of enforced_parts job_calls open_repetitions
     pipelines_of policies_of property_table resolve stored_names tenant_of _parts_by_slot
 """

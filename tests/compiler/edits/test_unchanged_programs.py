@@ -228,7 +228,7 @@ def test_concurrent_commands_leave_no_wrong_cache():
 
 def test_an_unwritable_cache_only_costs_time(monkeypatch):
     monkeypatch.setenv("SOMA_CACHE_DIR", os.path.join(os.devnull, "unwritable"))
-    assert load_compiled("main.cell").spec().evidence["Stock"].slots > 0
+    assert "Stock" in load_compiled("main.cell").spec().promises
 
 
 # --- work that is not repeated --------------------------------------------------------------------

@@ -7,7 +7,7 @@ import pytest
 from tests.compiler.frontend.frontend_snippets import errors_of, parse_text
 
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
-SECTION = "face, memory, interior, on, rules, runtime, state, every, scale, or cost"
+SECTION = "face, memory, interior, on, rules, state, every, or scale"
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ SECTION = "face, memory, interior, on, rules, runtime, state, every, scale, or c
         ("cell A { scale { consistency: weak } }", "expected strong, causal, or eventual, found "
          "'weak'"),
         ("cell A { scale { replicas: many } }", "expected integer, found 'many'"),
-        ("cell A { face { on } }", "expected given, promise, signal, await, or tool, found 'on'"),
+        ("cell A { face { on } }", "expected promise, signal, or await, found 'on'"),
         ("cell A { rules { x } }", "expected contradicts, implies, requires, mutex_group, check, "
          "matches, native, assert, or property, found 'x'"),
         ("cell A { state m { a -> b { x } } }", "expected 'guard', 'effect', or '}', found 'x'"),

@@ -66,7 +66,7 @@ def _needs_more(function, count):
 def test_the_required_arguments_are_those_of_the_runtime():
     for name, builtin in BUILTINS.items():
         function = getattr(std, f"{name}_", None) or getattr(std, name, None)
-        if builtin.effects or builtin.min_args or builtin.lambda_only or not builtin.supported:
+        if builtin.effects or builtin.min_args or builtin.lambda_only:
             continue
         if not callable(function):  # the compiler generates its code
             continue

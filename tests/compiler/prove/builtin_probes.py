@@ -37,8 +37,6 @@ _LAMBDAS = ("x => x", "x => x == 2")
 
 def exclusion(builtin: Builtin) -> str:
     """Return why a builtin has no probes, or "" if it must have some."""
-    if not builtin.supported:
-        return "`check` rejects it"
     if builtin.name == "issue_token":
         return "it needs a signing key"
     if builtin.name == "hand_over":

@@ -68,7 +68,6 @@ MEANINGFUL -= {
 READERS = {
     "resolve/annotations/slot_annotations.py": "it makes the record",
     "resolve/annotations/scale_settings.py": "it names an annotation that `reference` excludes",
-    "resolve/annotations/custom_backends.py": "it helps to make the record",
     "check/storage/slot_properties.py": "it checks how they are written",
     "autofix/fixes.py": "it edits the source",
     "lsp/field_uses.py": "it tells arguments that are fields from other words",

@@ -167,7 +167,7 @@ def test_no_parameter_that_converts_to_text_silently_takes_a_record():
 def test_each_builtin_has_typed_parameters():
     callable_by_programs = [*BUILTINS.values(), *IN_TESTS.values(), ROUND_PLACES]
     for builtin in callable_by_programs:
-        assert builtin.signatures or not builtin.supported or builtin.name == TEST_REQUEST
+        assert builtin.signatures or builtin.name == TEST_REQUEST
         for signature in builtin.signatures:
             assert signature.name == builtin.name
             for parameter in signature.parameters:

@@ -1,0 +1,111 @@
+"""What earlier releases accepted, and this one does not, gives an error that says what to do."""
+
+from pathlib import Path
+
+import pytest
+
+from somac.cli.source_commands.new import starters
+from tests.support.commands import call_soma
+
+PROGRAM = 'cell A { on run() { 7 / 2 } }\ntest "half" { assert run() == 3.5 }\n'
+COMMANDS = ["check", "run", "test", "verify", "build", "serve", "fix", "access", "explain", "doc"]
+COMMANDS += ["openapi", "simulate", "migrate", "deploy docker"]
+REMOVED_COMMANDS = ["lint", "describe", "props", "ast", "tokens", "parse", "init", "replay"]
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("app.cell").write_text(PROGRAM)
+
+
+@pytest.mark.parametrize("manifest", ["", 'edition = "2028"', '[package]\nedition = "2028"'])
+def test_edition_2028_is_valid_and_optional(manifest):
+    Path("soma.toml").write_text(manifest)
+    assert call_soma("check", "app.cell", "--strict").check().output == "✓ All checks passed.\n"
+    assert call_soma("run", "app.cell").check().output == "3.5\n"
+
+
+@pytest.mark.parametrize("template", starters())
+def test_a_new_project_states_no_edition(template):
+    call_soma("new", "shop", "--template", template).check()
+    assert "edition" not in Path("shop/soma.toml").read_text()
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("section", ["", "[package]\n"], ids=["top level", "package"])
+def test_edition_2027_is_an_error_that_names_the_upgrade_step(command, section):
+    Path("soma.toml").write_text(f'{section}edition = "2027"\n')
+    done = call_soma(*command.split(), "app.cell")
+    assert done.code == 1, done
+    assert 'edition "2027" is no longer supported' in done.output
+    assert "run `soma fix` of Soma 0.8" in done.output
+    assert Path("app.cell").read_text() == PROGRAM
+
+
+def test_an_unknown_edition_is_rejected():
+    Path("soma.toml").write_text('[package]\nedition = "2099"\n')
+    done = call_soma("run", "app.cell")
+    assert done.code == 1
+    assert "unknown edition '2099'" in done.err
+
+
+@pytest.mark.parametrize("command", REMOVED_COMMANDS)
+def test_a_removed_command_is_a_usage_error(command):
+    done = call_soma(command, "app.cell")
+    assert done.code == 2
+    assert f"No such command '{command}'" in done.err
+
+
+@pytest.mark.parametrize(
+    ("words", "option"),
+    [
+        ("run app.cell --record", "--record"),
+        ("run app.cell --jit", "--jit"),
+        ("--stdlib lib check app.cell", "--stdlib"),
+        ("fix app.cell --accept-changes", "--accept-changes"),
+    ],
+)
+def test_a_removed_option_is_a_usage_error(words, option):
+    done = call_soma(*words.split())
+    assert (done.code, done.out) == (2, "")
+    assert f"No such option: {option}" in done.err
+
+
+def test_the_help_lists_no_removed_command():
+    shown = call_soma("--help").check().out
+    assert "Rarely needed" not in shown
+    assert "\n  bus " in shown
+    assert [name for name in REMOVED_COMMANDS if f"\n  {name} " in shown] == []
+
+
+CELL_KIND = "this kind of cell no longer exists"
+FACE_ITEM = "a face no longer has `given` or `tool`"
+BLOCK = "`cost`, `runtime` and `protocol` no longer exist"
+
+
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        ("cell agent A { on f() { 1 } }", CELL_KIND),
+        ("cell property audited { rules { implies [persistent] } }", CELL_KIND),
+        ('cell backend disk { rules { native "sqlite" } }', CELL_KIND),
+        ("cell checker strict { }", CELL_KIND),
+        ("cell builtin extra { }", CELL_KIND),
+        ('cell A { face { tool find(q: String) "searches" } }', FACE_ITEM),
+        ("cell A { face { given limit: Int } }", FACE_ITEM),
+        ("cell A { cost { tokens: 100 } }", BLOCK),
+        ("cell A { runtime { emit go() } }", BLOCK),
+        ("protocol Sale { roles: buyer = A }", BLOCK),
+        ("cell A { on f() [record] { 1 } }", "'record' has no effect"),
+        ('cell A { on f() { think("why") } }', "undefined function: think"),
+        ("cell A { on f() { zeros(2, 2) } }", "undefined function: zeros"),
+    ],
+)
+def test_a_removed_construct_is_one_located_error(source, message):
+    Path("app.cell").write_text(source)
+    done = call_soma("check", "app.cell")
+    assert done.code == 1
+    assert done.output.count("error: ") == 1
+    assert f"error: {message}" in done.output
+    assert "--> app.cell:1:" in done.output
