@@ -11,7 +11,6 @@ from somac.frontend.program import python_of
 from somac.frontend.syntax.printer import (
     ExpressionPrinter,
     calendar_text,
-    number_text,
     param_text,
     params_text,
     quoted,
@@ -23,7 +22,7 @@ _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")
 
 
 def print_module(module: n.Module) -> str:
-    """Return the source text of a module, with protocols after the cells."""
+    """Return the source text of a module."""
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
     parts += [_section(const, 0) for const in module.consts]
     parts += (f"type {a.name}{_generic(a)} = {_type(a.type)}" for a in module.aliases)
@@ -31,7 +30,6 @@ def print_module(module: n.Module) -> str:
     parts += [cell_text(cell) for cell in module.cells]
     sections = *module.tests, *module.scales, *module.migrations
     parts += [_section(section, 0) for section in sections]
-    parts += [_protocol(p) for p in module.protocols]
     return "\n\n".join(parts) + "\n" if parts else ""
 
 
@@ -56,7 +54,7 @@ def cell_text(cell: n.Cell, indent: int = 0) -> str:
     """Return the source text of a cell. The first line is not indented."""
     kind = "" if cell.kind == "cell" else f"{cell.kind} "
     params = _generic(cell)
-    settings = (f"{key}: {_option(value)}" for key, value in cell.agent_options)
+    settings = (f"{key}: {_option(value)}" for key, value in cell.options)
     options = ", ".join([*settings, *map(_annotation, cell.annotations)])
     head = f"cell {kind}{cell.name}{params}{_notes((), cell.was)}"
     head += f" [{options}]" if options else ""
@@ -126,8 +124,6 @@ def _section(section: n.Section, indent: int) -> str:
             return f"after {_duration(milliseconds)}{place} {ExpressionPrinter(indent).block(body)}"
         case n.Interior(cells):
             return _braces("interior", [cell_text(c, indent + 1) for c in cells], indent)
-        case n.Runtime(entries):
-            return _runtime(entries, indent)
         case _:
             return _plain_section(section, indent)
 
@@ -136,8 +132,6 @@ def _plain_section(section: n.Section, indent: int) -> str:
     match section:
         case n.Scale(entries):
             return _braces("scale", [_scale_entry(e) for e in entries], indent)
-        case n.Cost(entries):
-            return _braces("cost", [f"{k}: {_amount(v)}" for k, v in entries], indent)
         case n.Test(name, body):
             return f"test {quoted(name)} {ExpressionPrinter(indent).block(body)}"
         case n.Const(name, value):
@@ -259,7 +253,7 @@ def _transition(transition: n.Transition, indent: int) -> str:
     return _braces(arrow, entries, indent) if entries else arrow
 
 
-def _face_item(item: n.Signature | n.Given | n.Promise, indent: int) -> str:
+def _face_item(item: n.Signature | n.Promise, indent: int) -> str:
     printer = ExpressionPrinter(indent)
     match item:
         case n.Promise(value, text):
@@ -267,52 +261,17 @@ def _face_item(item: n.Signature | n.Given | n.Promise, indent: int) -> str:
                 return f"promise {_expr(value, indent)}"
             shown = printer.constraint(value)
             return f"promise ({shown})" if shown.startswith('"') else f"promise {shown}"
-        case n.Given(name, type_, constraints):
-            where = ", ".join(printer.constraint(c) for c in constraints)
-            clause = f" where {{ {where} }}" if where else ""
-            return f"given {name}: {_type(type_)}{clause}"
         case n.Signature():
             return _signature(item)
 
 
 def _signature(item: n.Signature) -> str:
     returns = f" -> {_type(item.returns)}" if item.returns else ""
-    text = f"{item.kind} {item.name}({params_text(item.params)}){returns}"
-    if item.capabilities:
-        shown = (f"{key}: {', '.join(map(quoted, texts))}" for key, texts in item.capabilities)
-        text += f" [{', '.join(shown)}]"
-    return text if item.description is None else f"{text} {quoted(item.description)}"
-
-
-def _runtime(entries: tuple[n.Emit | n.Connect | n.Start | n.Stmt, ...], indent: int) -> str:
-    """Print a `runtime` section. Adjacent statements are printed together to keep them distinct."""
-    printer = ExpressionPrinter(indent + 1)
-    texts: list[str] = []
-    run: list[n.Stmt] = []
-    for entry in entries:
-        if not isinstance(entry, n.Connect | n.Start):
-            run.append(entry)
-            continue
-        texts += printer.statements(tuple(run))
-        run.clear()
-        texts.append(
-            f"start {entry.cell}"
-            if isinstance(entry, n.Start)
-            else f"connect {entry.cell}.{entry.signal} -> {entry.target}"
-        )
-    return _braces("runtime", texts + printer.statements(tuple(run)), indent)
+    return f"{item.kind} {item.name}({params_text(item.params)}){returns}"
 
 
 def _rule(rule: n.Rule, indent: int) -> str:
     match rule:
-        case n.NameRule("mutex_group", names):
-            return f"mutex_group {names[0]}"
-        case n.NameRule(kind, names):
-            return f"{kind} [{', '.join(names)}]"
-        case n.CheckRule(body):
-            return f"check {ExpressionPrinter(indent).block(body)}"
-        case n.NativeRule(text):
-            return f"native {quoted(text)}"
         case n.Assert(value):
             return f"assert {_expr(value, indent)}"
         case n.PropertyTest():
@@ -328,10 +287,6 @@ def _scale_entry(entry: n.ScaleEntry) -> str:
     return f"{entry.key}: {', '.join((first, *entry.others))}"
 
 
-def _amount(value: int | float) -> str:
-    return number_text(value) if isinstance(value, float) else str(value)
-
-
 def _duration(milliseconds: int) -> str:
     unit, size = next((u, s) for u, s in _UNITS if milliseconds % s == 0)
     return f"{milliseconds // size}{unit}"
@@ -344,12 +299,3 @@ def _variant(variant: n.VariantDecl) -> str:
         inside = ", ".join(f"{name}: {_type(t)}" for name, t in variant.fields)
         return f"{variant.name} {{ {inside} }}" if inside else f"{variant.name} {{}}"
     return variant.name
-
-
-def _protocol(protocol: n.Protocol) -> str:
-    entries = []
-    if protocol.roles:
-        entries.append("roles: " + ", ".join(f"{a} = {b}" for a, b in protocol.roles))
-    for m in protocol.messages:
-        entries.append(f"{m.sender} -> {m.receiver}: {m.name}({', '.join(m.args)})")
-    return _braces(f"protocol {protocol.name}", entries, 0)
