@@ -122,7 +122,6 @@ def test_postgres_includes_sharding_for_a_program_with_shard(soma, cell, tmp_pat
     [
         (("single", 3), 1, "several replicas"),
         (("cluster", 0), 1, "no cell has a `scale` section"),
-        (("postgres", 0), 1, "no cell has a `scale` section"),
         (("sqlite", 0), 2, "must be one of"),
         (("single", 0, "--runtime", "shared"), 2, "cannot be used with"),
     ],

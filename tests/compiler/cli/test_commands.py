@@ -167,18 +167,18 @@ def test_check_of_an_invalid_program(soma, cell) -> None:
     assert done.code == 1
 
 
-def test_check_prints_complete_diagnostics_on_stderr(soma, cell) -> None:
+def test_check_prints_complete_diagnostics(soma, cell) -> None:
     path = cell('cell Main {\n    face { promise "kind" }\n    on run() { nope(1) }\n}\n')
     done = soma("check", path)
-    assert done.out.splitlines() == [
+    assert [line for line in done.out.splitlines() if line[:1] in ("w", "e", "✗")] == [
         "warning: promise on 'Main' is descriptive only, not machine-verifiable: \"kind\"",
         "error: undefined function: nope",
         "✗ 1 error(s), 1 warning(s).",
     ]
-    places = [line for line in done.err.splitlines() if "-->" in line]
+    places = [line for line in done.out.splitlines() if "-->" in line]
     assert places == ["  --> app.cell:2:12", "  --> app.cell:3:16"]
-    assert "  = fix: " in done.err
-    assert "error: undefined function: nope\n  --> app.cell:3:16" in done.err
+    assert "  = fix: " in done.out
+    assert "error: undefined function: nope\n  --> app.cell:3:16" in done.out
     assert soma("check", path) == done  # cached
 
 
@@ -207,7 +207,7 @@ def test_check_counts_manifest_errors(soma, cell) -> None:
     done = soma("check", path)
     assert done.out.startswith("error: soma.toml: ")
     assert done.out.endswith("✗ 1 error(s), 0 warning(s).\n")
-    assert "  --> soma.toml:1:9" in done.err
+    assert "  --> soma.toml:1:9" in done.out
     assert json.loads(soma("check", path, "--json").out)["passed"] is False
     assert done.code == 1
 

@@ -20,7 +20,7 @@ from tests.support.nodes import Server
 from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.slow, needs_browser]
-SERVE = [*SOMA, "serve", "queue.cell"]
+SERVE = [*SOMA, "serve", "queue.cell", "--dashboard-behind-proxy"]
 PATIENCE_MS = 30_000
 
 

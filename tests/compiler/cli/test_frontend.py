@@ -40,10 +40,10 @@ with TestClient(asgi) as client:
 
 @pytest.fixture
 def project(cell):
-    cell(PROGRAM, "project/app.cell", None)
-    cell(MANIFEST, "project/soma.toml", None)
+    cell(PROGRAM, "project/app.cell")
+    cell(MANIFEST, "project/soma.toml")
     for name, content in FILES.items():
-        cell(content, f"project/web{name}", None)
+        cell(content, f"project/web{name}")
 
 
 def check_paths(client):
@@ -110,9 +110,9 @@ def test_a_node_serves_the_front_end(project, soma, tmp_path, is_built):
 @pytest.mark.slow
 def test_an_error_handler_leaves_the_404_page_of_an_exported_site(project, cell, tmp_path):
     shaping = "cell Errors { on shaped(error: Map) [error_handler] { { code: error.kind } } }"
-    cell(PROGRAM + shaping, "project/app.cell", None)
+    cell(PROGRAM + shaping, "project/app.cell")
     for name in ("404.html", "about.html"):
-        cell(name, f"project/web/{name}", None)
+        cell(name, f"project/web/{name}")
     server = Server(SERVE, tmp_path, tmp_path / "data")
     try:
         with httpx.Client(base_url=server.url, headers=NAVIGATION) as client:

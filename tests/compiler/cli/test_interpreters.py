@@ -26,7 +26,7 @@ cell Shop {
     on add(id: String, n: Int) { orders.set(id, n) orders.get(id) }
     on pay(id: String) { transition(id, "paid") get_status(id) }
     on draw() { random(1000000) }
-    on names() { orders.keys }
+    on names() [scan] { orders.keys }
 }
 cell test Tests {
     rules {

@@ -33,11 +33,11 @@ NAMES = ["self", "class", "None", "True", "__import__", "__class__", "__dunder",
 
 
 def literal(text: str) -> str:
-    """Return a Soma expression for `text`. Braces are split off to prevent interpolation."""
+    """Return a Soma expression for `text`. Braces are doubled to prevent interpolation."""
     escaped = (
         text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\t", "\\t")
     )
-    return '"' + escaped + '"'
+    return '"' + escaped.replace("{", "{{").replace("}", "}}") + '"'
 
 
 def nasty_program() -> str:

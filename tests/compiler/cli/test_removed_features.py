@@ -9,7 +9,7 @@ from tests.support.commands import call_soma
 
 PROGRAM = 'cell A { on run() { 7 / 2 } }\ntest "half" { assert run() == 3.5 }\n'
 COMMANDS = ["check", "run", "test", "verify", "build", "serve", "fix", "access", "explain", "doc"]
-COMMANDS += ["openapi", "simulate", "migrate", "deploy docker"]
+COMMANDS += ["openapi", "simulate", "migrate --check app.cell", "deploy docker"]
 REMOVED_COMMANDS = ["lint", "describe", "props", "ast", "tokens", "parse", "init", "replay"]
 
 

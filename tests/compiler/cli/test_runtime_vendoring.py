@@ -190,7 +190,7 @@ def test_pip_installs_every_vendored_file(dist):
 
 
 def test_minimal_runtime_supports_admin_commands(dist, soma, tmp_path):
-    server = Server(python_module("app"), dist, tmp_path / "data")
+    server = Server([*python_module("app"), "--dashboard-behind-proxy"], dist, tmp_path / "data")
     try:
         assert server.call("/bump", {"key": "a"}) == {"result": 1}
         assert server.call("/__soma/cluster")["members"][0]["status"] == "alive"

@@ -28,8 +28,8 @@ PROGRAM = """
 cell Shop {
     memory { orders: Map<String, Int> [persistent] }
     on order(id: String) { orders.set(id, 1) later ship(id) "taken" }
-    on ship(id: String) { http_get(env("NEXT") + "/pass/" + id) }
-    on pass(id: String) { http_get(env("NEXT") + "/keep/" + id) }
+    on ship(id: String) { http_get((env("NEXT") ?? "") + "/pass/" + id) }
+    on pass(id: String) { http_get((env("NEXT") ?? "") + "/keep/" + id) }
     on keep(id: String) { id }
     after 10ms { later note("started") }
     on note(what: String) { what }
@@ -135,7 +135,9 @@ def test_one_trace_over_three_nodes(
 
 RELAY = """
 cell Shop {
-    on relay(id: String) { http_request("GET", env("TARGET") + "/x?token=s3cret&a=1").status }
+    on relay(id: String) {
+        http_request("GET", (env("TARGET") ?? "") + "/x?token=s3cret&a=1").status
+    }
     on broken(id: String) { 1 / 0 }
 }
 """

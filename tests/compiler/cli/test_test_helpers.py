@@ -161,6 +161,7 @@ def project(cell, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
     def write(main=MAIN, **tests):
+        cell("", "soma.toml")  # only a project has a folder of tests
         cell(main, "main.cell")
         files = [cell(text, f"tests/{name}.cell") for name, text in tests.items()]
         return load("main.cell", files)

@@ -70,7 +70,7 @@ def socket_of(server: Server) -> str:
 @pytest.mark.slow
 def test_events_of_one_program_reach_the_other(tmp_path: Path) -> None:
     with serving(tmp_path, "up", UP) as up, serving(tmp_path, "down", DOWN) as down:
-        url = socket_of(up)
+        url = socket_of(up) + "?events=said"
         assert down.call("/sub", {"url": url}) == {"status": "subscribed", "url": url}
         assert down.call("/con", {"url": url}) == {"status": "connected", "url": url}
         for message in ("hello", "bad"):

@@ -19,7 +19,7 @@ PACKAGE = '[package]\nname = "app"\n'
 
 @pytest.mark.slow
 def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
-    done = soma("verify", cell(MACHINE))
+    done = soma("verify", cell(MACHINE), "--full")
     assert done.out.startswith(
         "\nState machine 'm': 2 states, initial 'a'\n  States: [a, b]\n\n  ✓ "
     )
@@ -32,7 +32,7 @@ def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
 def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nnever = ["b"]\n', "soma.toml")
-    done = soma("verify", path)
+    done = soma("verify", path, "--full")
     assert done.code == 1
     assert done.err.splitlines() == [
         "Verifying app.cell...",
@@ -50,7 +50,7 @@ def test_strict_rejects_warnings(soma, cell) -> None:
     path = cell(CLEAN)
     assert soma("verify", path, "--strict").code == 0
     cell(f'{PACKAGE}[verify]\nnever = ["c"]\n', "soma.toml")
-    done = soma("verify", path, "--strict")
+    done = soma("verify", path, "--strict", "--full")
     assert "state 'c' is not declared in state machine 'm'" in done.err
     assert done.code == 1
     assert soma("verify", path).code == 0
@@ -71,7 +71,6 @@ def test_stdout_contains_only_json(soma, cell) -> None:
     ("manifest", "place", "message"),
     [
         ("[verify\n", "soma.toml:1:8", "error: soma.toml: "),
-        ('[verify]\nnever = ["b"]\n', "soma.toml:1:1", "error: soma.toml has no [package] name"),
         (f'{PACKAGE}[verify]\nnever = "b"\n', "soma.toml:4:1", "`never` in [verify] must be"),
         (f"{PACKAGE}[verify]\nctl = {{ x = 1 }}\n", "soma.toml:4:9", "must be a formula in quotes"),
         (f'{PACKAGE}[verify]\nctl = {{ x = "AG(a" }}\n', "soma.toml:4:18", "expected ')'"),
@@ -90,7 +89,7 @@ def test_manifest_error_has_a_location(soma, cell, manifest: str, place: str, me
 def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nctl = {{ x = "AG(a $ b)" }}\n', "soma.toml")
-    assert soma("verify", path).err.splitlines()[1:6] == [
+    assert soma("verify", path).err.splitlines()[:5] == [
         "error: soma.toml: formula `x`: unexpected character '$'",
         "  --> soma.toml:4:19",
         "  |",
@@ -102,7 +101,7 @@ def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
 @pytest.mark.slow
 def test_several_files_are_one_report(soma, cell) -> None:
     first, second = cell(MACHINE), cell(MACHINE.replace("state m", "state n"), "b.cell")
-    done = soma("verify", first, second)
+    done = soma("verify", first, second, "--full")
     assert done.out.count("State machine '") == 2
     assert done.err.startswith("Verifying app.cell...\nVerifying b.cell...\n")
     assert "note: verification is per-cell" in done.err

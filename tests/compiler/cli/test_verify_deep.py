@@ -31,7 +31,7 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     path.write_text(COUNTER % (1_000_000, 1_000_000), "utf-8")
     ours, theirs = pty.openpty()
     process = forked.Popen(
-        [*SOMA, "verify", "--deep", str(path)],
+        [*SOMA, "verify", "--deep", "--full", str(path)],
         stdout=subprocess.PIPE,
         stderr=theirs,
         env={**os.environ, "SOMA_CACHE_DIR": str(tmp_path)},

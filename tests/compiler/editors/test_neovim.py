@@ -35,7 +35,7 @@ cell Shop {
     // Takes an order from a customer.
     on buy(item: String) {
         let id = "o{next_id()}"
-        orders.set(id, map("item", item))
+        orders.set(id, { item })
         shown(id)
     }
 
@@ -44,7 +44,7 @@ cell Shop {
     }
 
     on shown(id: String) {
-        orders.get(id) |> with("status", get_status(id))
+        { order: orders.get(id), status: get_status(id) }
     }
 }
 """

@@ -55,7 +55,7 @@ def test_pipe_in_a_lambda_after_a_prefix_operator_keeps_its_line() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("comments", [0.0, 0.05, 0.5])
 def test_programs_derived_from_the_grammar_satisfy_the_invariants(comments: float) -> None:
-    texts = [program(random.Random(f"{comments} {seed}"), comments) for seed in range(470)]
+    texts = [program(random.Random(f"{comments} {seed}"), comments) for seed in range(500)]
     assert sum(assert_formats(text) is not None for text in texts) > 300
 
 

@@ -43,8 +43,7 @@ SECTION = "face, memory, interior, on, rules, state, every, or scale"
          "'weak'"),
         ("cell A { scale { replicas: many } }", "expected integer, found 'many'"),
         ("cell A { face { on } }", "expected promise, signal, or await, found 'on'"),
-        ("cell A { rules { x } }", "expected contradicts, implies, requires, mutex_group, check, "
-         "matches, native, assert, or property, found 'x'"),
+        ("cell A { rules { x } }", "expected assert or property, found 'x'"),
         ("cell A { state m { a -> b { x } } }", "expected 'guard', 'effect', or '}', found 'x'"),
         ("cell type A { variants { b } }", "expected PascalCase variant name, found 'b'"),
         ("cell A { every x { } }", "expected interval (e.g., 30s, 5min, 1h), found 'x'"),

@@ -29,7 +29,7 @@ SHOP = """cell Shop {
     // Takes an order from a customer.
     on buy(item: String) {
         let id = "o{next_id()}"
-        orders.set(id, map("item", item))
+        orders.set(id, { item })
         shown(id)
     }
     on pay(id: String) {
@@ -40,7 +40,7 @@ SHOP = """cell Shop {
     on charge_done(id: String, answer: Any) { 2 }
     on charge_failed(id: String, error: Map) { 3 }
     on shown(id: String) {
-        orders.get(id) |> with("status", get_status(id))
+        { order: orders.get(id), status: get_status(id) }
     }
     on like(item: String) { orders.values |> filter(o => o.item == item) }
 }

@@ -37,6 +37,8 @@ _LAMBDAS = ("x => x", "x => x == 2")
 
 def exclusion(builtin: Builtin) -> str:
     """Return why a builtin has no probes, or "" if it must have some."""
+    if builtin.name in ("is_type", "is_a"):
+        return "`check` rejects it for a record"
     if builtin.name == "issue_token":
         return "it needs a signing key"
     if builtin.name == "hand_over":

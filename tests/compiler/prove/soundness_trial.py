@@ -126,7 +126,6 @@ class RandomRun:
         self._real = [one for one in model.context.tables if one.kind not in ("ids", "taken")]
         self.broken: set[str] = set()
         self.steps = 0
-        self._is_typed = program.has.enforced_types
         self._seen: set[str] = set()
 
     def errors(self, assumed: Collection[str] = ()) -> Iterator[str]:
@@ -157,7 +156,7 @@ class RandomRun:
         """Take steps, and end with each kind of event, when there is the most data to lose."""
         node, events = self._node, self._events
         calls = [one for one in self._model.steps if one.is_call or one.name.startswith("every")]
-        call = node.request if self._is_typed else node.call
+        call = node.request
         yield node.start()
         for step in (one for one in self._model.steps if one.fills and one.fills.name == "g"):
             yield from (node.fill(step.name, "g", key, events.randint(-2, 4)) for key in KEYS[:2])
@@ -217,9 +216,9 @@ class RandomRun:
                 claims += (result.state.has(table.name, key), _matches(row, value, table.kind))
         inputs = {f"{step.run.name} {name}": _value(value) for name, value in args.items()}
         inputs |= {f"{name} user": v.field_of(value, "user") for name, value in inputs.items()}
-        if self._is_typed:  # The axioms about stored rows and inputs must hold for the real ones.
-            closed = [x for x in t.subterms(claims) if not (x.free or x.height)]
-            claims += axioms(closed, self._model.context.tables.by_name)
+        # The axioms about stored rows and inputs must hold for the real ones.
+        closed = [x for x in t.subterms(claims) if not (x.free or x.height)]
+        claims += axioms(closed, self._model.context.tables.by_name)
 
         def given(term: t.Term, at: tuple[t.Term, ...]) -> t.Term | None:
             is_input = t.has_role(term, "input")
@@ -243,7 +242,7 @@ class RandomRun:
     def _is_possible(self, formula: t.Term) -> bool:
         if formula.op == "constant":
             return formula is t.TRUE
-        formula = t.and_(formula, *_real_times(formula)) if self._is_typed else formula
+        formula = t.and_(formula, *_real_times(formula))
         self._solver.load(script_of(formula, self._model.context.tables.by_name), [])
         return self._solver.check("true") != "unsat"
 

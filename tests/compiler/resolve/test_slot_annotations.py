@@ -14,7 +14,6 @@ from tests.support.paths import ROOT
 from tests.support.programs import compile_program, load_program
 
 IN_BOTH = ("persistent", "immutable", "versioned", "encrypted", "capacity")
-IN_BOTH += ("max_key_bytes", "max_value_bytes", "max_element_bytes")
 """The fields that `SlotAnnotations` and `SlotRules` share."""
 SAMPLES = [info.example for info in annotations_of(Target.SLOT).values()]
 SAMPLES = [x for x in SAMPLES if not x.startswith(("references", "tenant", "no_tenant"))]

@@ -94,7 +94,7 @@ def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
 
     def verified() -> str:
         done = subprocess.run(
-            [*SOMA, "verify", "app.cell"],
+            [*SOMA, "verify", "app.cell", "--full"],
             cwd=tmp_path,
             env={
                 **os.environ,

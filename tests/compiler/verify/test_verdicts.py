@@ -91,7 +91,7 @@ def rule_in_json(small_search, source, **more):
 )
 def test_all_formats_agree(small_search, monkeypatch, source, mark, verdict, codes):
     monkeypatch.setattr(RuleSearch, "_candidates", lambda *_: [])  # most of the time
-    code, piped = small_search(source, "verify")
+    code, piped = small_search(source, "verify", "--full")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
     assert line.endswith(f"({verdict})") if mark in "✓~" else f"  verdict: {verdict}\n" in piped
@@ -304,7 +304,7 @@ def test_verdicts_arrive_before_the_report_in_which_rules_come_first(
 
     monkeypatch.setattr(workers, "WORKERS", 1)
     monkeypatch.setattr(RuleSearch, "last_rounds", last_rounds)
-    assert invoke(["verify", "app.cell"]) == 1
+    assert invoke(["verify", "app.cell", "--full"]) == 1
     out, err = capsys.readouterr()
     assert out.startswith("\n  Rules:\n")
     assert "cluster: recovers" in err
