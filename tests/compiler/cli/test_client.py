@@ -27,7 +27,7 @@ cell Shop {
     on place(order: Order, times: Int = 2) -> Order { orders.set(order.id, order) order }
     on find(id: String) -> Order { orders.get(id) ?? response(404, map("error", "no order {id}")) }
     on count() { orders.len }
-    on share_of(id: String) -> Float { (orders.get(id) ?? fail(404, "no order")).share }
+    on share_of(id: String) -> Float { orders.get(id)?.share ?? 0.0 }
     on note(a: String, b: Int?) -> String { if b == () { a } else { "{a}{b}" } }
     on nothing() { () }
     on sizes() { map("result", orders.len) }

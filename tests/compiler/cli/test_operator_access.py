@@ -91,7 +91,8 @@ def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
     assert evaluate("--write", 'items.set("2", from_json("5"))')[0] == 1
     assert evaluate("--write", 'notes.set("c", "3")  notes.keys') == (0, '["c"]')
     assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.lines)
-    state = shop.request("GET", "/__soma/state", Authorization=f"Bearer {shop.keys['operator']}")[1]
+    operator = {"Authorization": f"Bearer {shop.keys['operator']}"}
+    state = shop.request("GET", "/__soma/state", headers=operator).body
     assert any("wrote 1 row" in one["what"] for one in state["changes"])
 
 

@@ -100,7 +100,7 @@ COUNTERS = """cell Shop {{
     }}
     {scale}
     on order() {{ orders.set("all", 1) }}
-    on visit() {{
+    on visit() [public] {{
         visits.set("all", (visits.get("all") ?? 0) + {step})
         visits.get("all")
     }}
@@ -122,7 +122,7 @@ sys.exit(run_command(["serve", "app.cell", "-p", "0", *sys.argv[1:]]))
 def visit(server, start):
     """Call `visit` once the server has started for the given time."""
     url = server.wait_for_log(rf"(?s)(?:.*?listening on (http://[\w.]+:\d+)){{{start}}}")[1]
-    with urllib.request.urlopen(f"{url}/visit", b"", timeout=60) as response:
+    with urllib.request.urlopen(f"{url}/Shop/visit", b"", timeout=60) as response:
         return json.load(response)["result"]
 
 

@@ -183,7 +183,7 @@ def test_spans_follow_the_http_conventions(collector, tmp_path, monkeypatch) -> 
     assert [[event.name for event in span.events] for span in (fine, broken)] == [[], ["exception"]]
     exception = attributes_of(broken.events[0])
     assert exception["exception.message"] == "division by zero"
-    assert 'shop.cell", line 4, in broken' in exception["exception.stacktrace"]
+    assert 'shop.cell", line 6, in broken' in exception["exception.stacktrace"]
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ WAIT_SECONDS = 60
 UP = """
 cell Up {
     memory { got: List<String> }
-    on ws(m: String) {
+    on ws(m: String) [events(said)] {
         got.append(m)
         if m == "bad" { return 1 / 0 }
         emit said(m)
@@ -70,7 +70,7 @@ def socket_of(server: Server) -> str:
 @pytest.mark.slow
 def test_events_of_one_program_reach_the_other(tmp_path: Path) -> None:
     with serving(tmp_path, "up", UP) as up, serving(tmp_path, "down", DOWN) as down:
-        url = socket_of(up) + "?events=said"
+        url = socket_of(up)
         assert down.call("/sub", {"url": url}) == {"status": "subscribed", "url": url}
         assert down.call("/con", {"url": url}) == {"status": "connected", "url": url}
         for message in ("hello", "bad"):

@@ -38,6 +38,8 @@ def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
         "Verifying app.cell...",
         "steps of the counter-example to never(state == 'b'):",
         "  a → b: `f` (app.cell:1)",
+        "note: results about states hold for the state graph, which has no data,"
+        " unless they say otherwise",
         "soma.toml: 1 user-defined properties loaded",
         "Temporal: 1 passed, 1 failed",
     ]

@@ -59,7 +59,7 @@ def test_check_reports_every_name_undefined_at_run_time(text: str) -> None:
         few = f"{found.group().partition(': ')[2]}() takes"  # the wording for builtins
         said = errors(program)
         assert any(found.group() in line or few in line for line in said), (program, met)
-    if foreseen:
+    if any(not line.startswith("E208") for line in foreseen):  # a bad hole compiles to text
         assert met.startswith("error: "), (program, foreseen)
 
 

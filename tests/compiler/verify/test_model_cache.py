@@ -19,6 +19,7 @@ from somac.verify.results.json_report import json_report
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.commands import SOMA
+from tests.support.paths import ROOT
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 
@@ -91,6 +92,8 @@ def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
         shutil.copytree(
             source, tmp_path / "copy" / source.name, ignore=shutil.ignore_patterns("__pycache__")
         )
+
+    shutil.copytree(ROOT / "templates", tmp_path / "copy" / "templates")
 
     def verified() -> str:
         done = subprocess.run(

@@ -307,5 +307,5 @@ def test_verdicts_arrive_before_the_report_in_which_rules_come_first(
     assert invoke(["verify", "app.cell", "--full"]) == 1
     out, err = capsys.readouterr()
     assert out.startswith("\n  Rules:\n")
-    assert "cluster: recovers" in err
-    assert "✓" not in err
+    assert "cluster 'Till/scale'" in err
+    assert "no debt" not in err
