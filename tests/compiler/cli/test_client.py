@@ -100,7 +100,14 @@ def test_rejections_include_the_reason(package: tuple[ModuleType, Server]) -> No
         ) as invalid:
             shop.place({**ORDER, "share": "much"})
         assert invalid.value.fields == [
-            {"field": "order.share", "got": '"much"', "wanted": "Float"}
+            {
+                "field": "order.share",
+                "got": '"much"',
+                "wanted": "Float",
+                "path": ["order", "share"],
+                "code": "type",
+                "params": {"type": "Float"},
+            }
         ]
         with pytest.raises(client.ServiceError, match="500: division by zero"):
             shop.fail_()

@@ -20,7 +20,7 @@ WAIT_SECONDS = 60
 UP = """
 cell Up {
     memory { got: List<String> }
-    on ws(m: String) [events(said)] {
+    on ws(m: String) [events(said, other)] {
         got.append(m)
         if m == "bad" { return 1 / 0 }
         emit said(m)

@@ -10,7 +10,7 @@ PIPELINES = [
     'rows |> filter(r => r.name == "a" && r.n % 2 == limit) |> filter(r => !r.sold)',
     "rows |> count(r => r.n == other.n || r.price / 2 > 1.0)",
     'map(rows, r => { name: r.name + "!", tags: r.tags, total: r.price * r.n, r })',
-    "rows |> filter(r => r.name != ) |> map(r => 6 / r.n)",
+    'rows |> filter(r => r.name != "") |> map(r => 6 / r.n)',
     "[1, 2] |> map(i => rows |> count(r => r.n > i))",
     "limit > 0 && (rows |> count(r => -r.n < limit)) > 0",
 ]
