@@ -14,26 +14,25 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
 def fixed(text: str) -> str:
     """Apply all fixes and return the source, which must still parse."""
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     result = apply_edits(text, (edit for fix in find_fixes(program) for edit in fix.edits))
-    assert load_text(result, edition=LATEST).program is not None, result
+    assert load_text(result).program is not None, result
     return result
 
 
 def messages(text: str) -> list[str]:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return [fix.message for fix in find_fixes(program)]
 
 
 def codes(text: str) -> set[str]:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return {d.code for d in check(program, Manifest())}
 
@@ -46,24 +45,24 @@ def test_a_missing_handler_is_added_as_the_last_section() -> None:
     assert messages(text) == ["added handler: on book(id: String, m: Map<String, Int>) { ... }"]
     assert fixed(text) == text.removesuffix("}\n") + (
         "\n    on book(id: String, m: Map<String, Int>) {\n"
-        '        return map("status", "ok")\n    }\n}\n'
+        '        fail(501, "not implemented")\n    }\n}\n'
     )
 
 
 def test_single_line_cell_keeps_its_layout() -> None:
     text = "cell A { face { signal f() } } // after"
-    wanted = 'cell A { face { signal f() } on f() { return map("status", "ok") } } // after'
+    wanted = 'cell A { face { signal f() } on f() { fail(501, "not implemented") } } // after'
     assert fixed(text) == wanted
 
 
 def test_line_endings_and_indentation_are_preserved() -> None:
     text = "cell A {\r\n\tface {\r\n\t\tsignal f()\r\n\t}\r\n}\r\n"
-    added = '\r\n\ton f() {\r\n\t\treturn map("status", "ok")\r\n\t}\r\n}\r\n'
+    added = '\r\n\ton f() {\r\n\t\tfail(501, "not implemented")\r\n\t}\r\n}\r\n'
     assert fixed(text) == text.removesuffix("}\r\n") + added
 
 
-def test_an_await_needs_no_handler_and_a_tool_does() -> None:
-    text = 'cell agent A { face { await g() tool look(q: String) -> String "looks" } }'
+def test_an_await_needs_no_handler_and_a_signal_does() -> None:
+    text = "cell A { face { await g() signal look(q: String) -> String } }"
     assert messages(text) == ["added handler: on look(q: String) { ... }"]
 
 
@@ -103,7 +102,7 @@ def test_signals_on_one_line() -> None:
 def test_cells_of_an_interior_are_repaired_too() -> None:
     text = "cell A {\n    interior {\n        cell B {\n            face { signal f() }\n"
     text += "        }\n    }\n}\n"
-    assert '\n\n            on f() {\n                return map("status", "ok")\n' in fixed(text)
+    assert '\n\n            on f() {\n                fail(501, "not implemented")\n' in fixed(text)
 
 
 def test_fix_is_idempotent() -> None:
@@ -228,6 +227,6 @@ def test_a_misspelled_type_is_corrected() -> None:
 
 
 def test_the_type_number_is_not_narrowed_to_int() -> None:
-    program = load_text("cell type Item { price: number }", edition=LATEST).program
+    program = load_text("cell type Item { price: number }").program
     assert program is not None
     assert find_fixes(program) == ()

@@ -12,7 +12,7 @@ from somac.frontend.catalogue.slot_operations import OPERATIONS
 from somart import std
 from somart.core.errors import SomaError
 from somart.core.ops import method
-from tests.compiler.check.checked_programs import app_of, errors
+from tests.compiler.check.checked_programs import errors
 
 ROWS = [{"a": 2, "b": 1}, {"a": 1, "b": 2}]
 
@@ -130,8 +130,7 @@ NETWORK = {
 LIBRARY = {
     name: builtin
     for name, builtin in BUILTINS.items()
-    if builtin.supported
-    and builtin.convention != "context"
+    if builtin.convention != "context"
     and not builtin.effects & Effect.SESSION
     and name
     not in NETWORK
@@ -151,7 +150,7 @@ def outcome(name, args):
 
 
 def test_every_builtin_declares_its_arity():
-    unlimited = {name for name, b in BUILTINS.items() if b.supported and b.max_args is None}
+    unlimited = {name for name, b in BUILTINS.items() if b.max_args is None}
     pairs = {name for name, b in BUILTINS.items() if b.pairs is not None}
     assert unlimited == ANY_NUMBER | pairs
     assert not ANY_NUMBER & pairs
@@ -207,14 +206,14 @@ def test_method_table_matches_the_runtime(value):
 def test_check_rejects_an_extra_argument(name):
     unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
-    args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
-    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}", edition=None) == [
-        *unconfigured,
-        "E203",
-    ]
-    if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
-        text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
-        assert errors(text, edition=None) == [*unconfigured, "E203"]
+    most = builtin.max_args + (name in ("round", "split", "to_int"))  # these have a second form
+    args = [*["p"] * most, "x => x" if builtin.lambda_only else "p"]
+    if name == "new_form":
+        args[0] = "Row"
+    text = "cell type Row { n: Int } cell A { on f(p: Int) { %s } }"
+    assert errors(text % f"{name}({', '.join(args)})") == [*unconfigured, "E203"]
+    if builtin.pipe and most and name != "new_form":  # the pipe supplies one argument
+        assert errors(text % f"p |> {name}({', '.join(args[1:])})") == [*unconfigured, "E203"]
 
 
 @pytest.mark.parametrize("written", OPERATIONS)
@@ -223,8 +222,3 @@ def test_check_rejects_an_extra_slot_argument(written):
     text = "cell A {{ memory {{ s: Map<String, Int> }} on f(p: Int) {{ s.{}({}) }} }}"
     assert errors(text.format(written, ", ".join(["p"] * takes))) == []
     assert errors(text.format(written, ", ".join(["p"] * (takes + 1)))) == ["E203"]
-
-
-def test_extra_arguments_are_ignored_at_run_time():
-    with app_of("cell A { on f() { round(1.257, 2) } }", edition=None) as app:
-        assert app.call("A", "f", []) == 1

@@ -12,8 +12,7 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable, property_table
-from somart.core.base.editions import LATEST
+from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable
 from somart.core.base.units import format_duration
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
@@ -21,9 +20,7 @@ NAMES = [info.name for info in BUILT_IN]
 
 
 def messages(properties: str, extra: str = "") -> list[str]:
-    loaded = load_text(
-        f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}", edition=LATEST
-    )
+    loaded = load_text(f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}")
     assert loaded.program is not None
     found = check(loaded.program, Manifest())
     return [f"{d.severity.value}: {d.message}" for d in found]
@@ -79,18 +76,7 @@ def test_duration_text(milliseconds: int, text: str) -> None:
     assert format_duration(milliseconds) == text
 
 
-def test_a_program_replaces_a_built_in_property() -> None:
-    own = "cell property persistent { rules { } }"
-    assert messages("persistent, ephemeral", own) == [
-        # Contradiction is symmetric, so the rule declared by `ephemeral` still applies.
-        "error: contradictory memory properties on 's': persistent and ephemeral cannot coexist"
-    ]
-    program = load_text(f"{own} cell A {{ }}", edition=LATEST).program
-    assert program is not None
-    assert property_table(program).by_name["persistent"].group is None
-
-
 def test_property_errors_have_error_severity() -> None:
-    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }", edition=LATEST)
+    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }")
     assert loaded.program is not None
     assert [d.severity for d in check(loaded.program, Manifest())] == [Severity.ERROR]

@@ -7,12 +7,11 @@ from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.load import load_text
 from somart import SomaError
-from somart.core.base.editions import LATEST
 from tests.compiler.check.checked_programs import app_of, errors
 from tests.support.module_printer import print_module
 
 PROGRAM = """const MAX = 3
-const LABEL = "max {MAX} {name}"
+const LABEL = "max {MAX}"
 
 cell Users {
     const LIMIT = MAX * 2
@@ -36,8 +35,8 @@ cell Main {
 USER = {"id": 1, "bio": "old"}
 
 
-def run(body, edition=LATEST):
-    with app_of(PROGRAM.replace("BODY", body), edition=edition) as app:
+def run(body):
+    with app_of(PROGRAM.replace("BODY", body)) as app:
         return app.call("Main", "run", ["ann", [10, 20, 30], USER])
 
 
@@ -49,7 +48,7 @@ def run(body, edition=LATEST):
         ("{ id: 0, z: 1, ...user, ...{ z: 2 } }", {"id": 1, "z": 2, "bio": "old"}),
         ("xs |> map(x => { x })", [10, 20, 30]),
         ("[1] |> map(x => { x, name })", [{"x": 1, "name": "ann"}]),
-        ("P { name, n: 1 }", {"_type": "P", "name": "ann", "n": 1}),
+        ("P { name, n: 1 }", {"name": "ann", "n": 1}),
         (
             '[xs[0], xs[-1], name[1], user["id"], user["none"], [[5]][0][0]]',
             [10, 30, "n", 1, None, 5],
@@ -57,7 +56,7 @@ def run(body, edition=LATEST):
         ('[rows["k"].n, rows["none"], log[0], "{xs[1]}"]', [1, None, 7, "20"]),
         ("xs |> reverse()[0]", 30),
         ('let rows = rows["k"]\n        rows["n"]', 1),
-        ("[MAX, Users.LIMIT, LABEL]", [3, 6, "max 3 {name}"]),
+        ("[MAX, Users.LIMIT, LABEL]", [3, 6, "max 3"]),
         ('if len(xs) == MAX { name } else { "" }', "ann"),
         ('[Users.find("k").n, "k" |> Users.find().n, Users.len("k")]', [1, 1, "own"]),
         ("xs |> reduce(0, (sum, x) => sum + x)", 60),
@@ -67,8 +66,8 @@ def run(body, edition=LATEST):
 )
 def test_syntax_forms_run_and_round_trip(body, expected):
     text = PROGRAM.replace("BODY", body)
-    assert run(body, edition=None) == expected
-    assert errors(text, edition=None) == []
+    assert run(body) == expected
+    assert errors(text) == []
     assert format_text(text).text == text
     module = parse(Source("a.cell", text)).module
     assert parse(Source("b.cell", print_module(module))).module == module
@@ -79,8 +78,8 @@ def test_syntax_forms_run_and_round_trip(body, expected):
     [("[]", 0), ('["GET", "a"]', "a"), ('["GET"]', []), ("xs", [20, 30]), ("3", 3), ("name", None)],
 )
 def test_list_and_constant_patterns(subject, expected):
-    arms = '[] -> 0  ["GET", slug] -> slug  [_, ...rest] -> rest  MAX -> 3'
-    assert run(f"match {subject} {{ {arms} }}", edition=None) == expected
+    arms = '[] -> 0  ["GET", slug] -> slug  [_, ...rest] -> rest  MAX -> 3  _ -> ()'
+    assert run(f"match {subject} {{ {arms} }}") == expected
 
 
 @pytest.mark.parametrize(
@@ -97,7 +96,7 @@ def test_list_and_constant_patterns(subject, expected):
 )
 def test_a_wrong_value_is_an_error(body, message):
     with pytest.raises(SomaError, match=message):
-        run(body, edition=None)
+        run(body)
 
 
 @pytest.mark.parametrize(
@@ -113,12 +112,12 @@ def test_a_wrong_value_is_an_error(body, message):
     ],
 )
 def test_invalid_programs(text, code):
-    assert {d.code for d in load_text(text, edition=LATEST).diagnostics} == {code}
+    assert {d.code for d in load_text(text).diagnostics} == {code}
 
 
 def test_a_qualified_call_is_checked():
-    assert errors(PROGRAM.replace("BODY", "Users.fnd(1)"), edition=None) == ["E202"]
-    assert errors(PROGRAM.replace("BODY", "Users.find()"), edition=None) == ["E203"]
+    assert errors(PROGRAM.replace("BODY", "Users.fnd(1)")) == ["E202"]
+    assert errors(PROGRAM.replace("BODY", "Users.find()")) == ["E203"]
 
 
 def test_a_constant_is_visible_through_use(tmp_path):

@@ -10,7 +10,6 @@ import pytest
 
 from somac.frontend.syntax.foreign_syntax import Hint, code_only, hints
 from somac.load import load_text
-from somart.core.base.editions import LATEST
 from tests.compiler.check.foreign_programs import (
     SERVICE,
     SHOP,
@@ -37,12 +36,12 @@ WITH_USERS = read_cases(HABITS.with_name("habits_with_users.txt"), USERS)
     ids=lambda case: case.written.splitlines()[0][:40],
 )
 def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
-    assert summary(case.text, edition=None) == case.diagnostics
-    assert all(found.fix for found in messages(case.text, edition=None))
+    assert summary(case.text) == case.diagnostics
+    assert all(found.fix for found in messages(case.text))
     rewritten = fixed(case.text)
-    assert (not messages(rewritten, edition=None)) == case.is_fixable
+    assert (not messages(rewritten)) == case.is_fixable
     if case.is_fixable:
-        assert result(rewritten, edition=None) == case.meant
+        assert result(rewritten) == case.meant
 
 
 def program(body: str = "", section: str = "", item: str = "") -> str:
@@ -106,7 +105,6 @@ def test_line_patterns_do_not_match_valid_programs() -> None:
         "if not n == 3 { 1 }",
         "if not ok == true { 1 }",
         "if not xs { 1 }",
-        'require not ok && n > 1 else "no"',
         'require !ok and n > 1 else "no"',
         "let other = name\nNone",
         "let other = n;\n-1",
@@ -174,7 +172,7 @@ def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
             put = rng.choice(["", "(", "}", "[", ":", "\n", f" {rng.choice(words)} "])
             text = text[:start] + put + text[start + rng.randrange(8) :]
         assert all(d.message for d in messages(text))
-        assert fixed(text) == text or load_text(fixed(text), edition=LATEST).program is not None
+        assert fixed(text) == text or load_text(fixed(text)).program is not None
 
 
 def test_a_destructuring_let_is_not_an_element_assignment() -> None:
@@ -191,5 +189,5 @@ def test_a_destructuring_let_is_not_an_element_assignment() -> None:
     ],
 )
 def test_a_foreign_pattern_gets_its_own_hint(arm: str, hint: str) -> None:
-    loaded = load_text(program(f"match n {{\n{arm}\n_ -> 0 }}"), "app.cell", edition=LATEST)
+    loaded = load_text(program(f"match n {{\n{arm}\n_ -> 0 }}"), "app.cell")
     assert hints()[hint].message in repr(loaded.diagnostics[0])

@@ -79,18 +79,12 @@ def test_property_arguments_are_validated(properties, found):
     assert errors(f"cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}") == found
 
 
-def test_user_defined_properties_accept_any_value():
-    own = "cell property ttl { } cell property persistant { }"
-    text = f"{own} cell A {{ memory {{ s: Map<String, Int> [ttl(long), persistant] }} }}"
-    assert errors(text) == []
-
-
 def test_run_commands_report_misspellings(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     source = tmp_path / "app.cell"
     source.write_text("cell A { memory { s: Map<String, Int> [persistant] } on run() { 1 } }")
-    assert invoke(["run", str(source)]) == 0
+    assert invoke(["run", str(source)]) == 1
     said = capsys.readouterr()
-    assert said.out == "1\n"
-    assert "warning: unknown property 'persistant' on 's' (did you mean 'persistent'?)" in said.err
+    assert said.out == ""
+    assert "error: unknown property 'persistant' on 's' (did you mean 'persistent'?)" in said.err

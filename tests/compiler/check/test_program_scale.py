@@ -1,8 +1,6 @@
 """A top-level `scale` reaches every cell, and `check` reports a cell that stays on its node."""
 
 import pytest
-from somart.backends.placement import database_scale
-from somart.schema.model import schema_of
 
 from somac.check import check
 from somac.cli import run_command
@@ -11,6 +9,8 @@ from somac.docgen.program_page import program_page
 from somac.formatter import format_text
 from somac.load import load, load_text
 from somac.manifest import Manifest
+from somart.core.backends.placement import database_scale
+from somart.core.schema.model import schema_of
 from somart.core.schema.scale_changes import scale_changes
 from tests.compiler.check.checked_programs import errors, findings
 from tests.support.programs import compile_text
@@ -41,7 +41,7 @@ def unshared(text, **options):
 
 
 def project(folder, main, library):
-    (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (folder / "soma.toml").write_text('[package]\nname = "shop"\n')
     (folder / "lib").mkdir()
     (folder / "lib" / "other.cell").write_text(library)
     (folder / "main.cell").write_text(f"use lib::other\n{main}")
@@ -76,20 +76,14 @@ def test_each_cell_shards_its_own_slots():
     assert errors(text.replace("cell Other", "cell Other [local]")) == ["E160"]
 
 
-def test_the_memory_budget_covers_all_cells_together():
-    def codes(size, count):
-        cells = " ".join(f"cell C{n} {{ {ROWS.replace('rows', f'r{n}')} }}" for n in range(count))
-        return {d.code for d in findings(f'scale {{ memory: "{size}" }} {cells}')}
-
-    assert "N197" in codes("128Mi", 1)
-    assert "W196" in codes("128Mi", 3)
-    assert "E165" in codes("much", 1)
+def test_a_memory_size_must_be_valid():
+    assert errors(f'scale {{ memory: "much" }} cell A {{ {ROWS} }}') == ["E165"]
 
 
 def test_a_deployment_counts_the_top_level_sizes_once():
     own = 'cell Own { scale { memory: "1Gi" } }'
     text = f'scale {{ replicas: 3, memory: "2Gi", disk: "5Gi" }} cell A {{}} cell B {{}} {own}'
-    spec = deployment_spec(load_text(text, edition="2028").program, Manifest(), "app", "app.cell")
+    spec = deployment_spec(load_text(text).program, Manifest(), "app", "app.cell")
     assert (spec.replicas, spec.memory_bytes, spec.disk) == (3, 3 << 30, "5Gi")
 
 
@@ -106,8 +100,8 @@ def test_migrate_reports_only_the_cells_with_rows_to_merge():
 
 def test_the_rules_of_a_consistency_level_apply_to_inheriting_cells():
     flow = "cell Flows { workflow wait(id: Int) { step nap: sleep 1d } }"
-    assert load_text(f"{SCALE} {flow}", edition="2028").program is not None
-    assert load_text(f"scale {{ consistency: eventual }} {flow}", edition="2028").program is None
+    assert load_text(f"{SCALE} {flow}").program is not None
+    assert load_text(f"scale {{ consistency: eventual }} {flow}").program is None
 
 
 @pytest.mark.parametrize("part", UNSHARED)
@@ -115,7 +109,6 @@ def test_what_stays_on_a_node_is_reported_unless_it_is_declared(part):
     other = f"cell Other {{ {UNSHARED[part]} }}"
     (warning,) = unshared(SHOP + other)
     assert f"its own {part} of cell 'Other'" in warning.message
-    assert unshared(SHOP + other, edition=None)
     assert not unshared(SHOP + other.replace("Other", "Other [local]"))
     assert not unshared(SCALE + SHOP + other)
     assert not unshared(SHOP.replace("replicas: 3", "replicas: 1") + other)
@@ -145,7 +138,7 @@ def test_a_local_cell_is_not_shared_on_postgresql():
 
 @pytest.mark.parametrize("body", [SCALE, "memory { rows: Map<Int, Int> [consistent] }"])
 def test_a_local_cell_cannot_be_shared(body):
-    loaded = load_text(f"cell Cache [local] {{ {body} }}", edition="2028")
+    loaded = load_text(f"cell Cache [local] {{ {body} }}")
     assert [d.code for d in loaded.diagnostics] == ["E169"]
 
 
@@ -190,7 +183,7 @@ def test_deploy_warns_unless_postgresql_shares_the_cell(options, count, tmp_path
 def test_the_section_is_formatted_and_documented():
     text = f"{SCALE}\n\ncell Shop {{\n    on f() {{ 1 }}\n}}\n"
     assert format_text(text.replace(", ", "  ")).text == text
-    assert SCALE in program_page(load_text(text, edition="2028").program, "shop").markdown
+    assert SCALE in program_page(load_text(text).program, "shop").markdown
 
 
 @pytest.mark.parametrize("part", ["job queue", "next_id() counter"])

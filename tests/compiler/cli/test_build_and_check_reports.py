@@ -9,7 +9,7 @@ from somac.cli import run_command
 from somart.core.protocols.wire.cluster_options import address_of
 from somart.operator_commands.http_commands import page_url
 
-TOML = '[package]\nname = "app"\nedition = "2028"\n'
+TOML = '[package]\nname = "app"\n'
 RULES = """cell A {
     memory { n: Map<String, Int> [persistent] }
     on add() { n.set("a", (n["a"] ?? 0) + 1) }
@@ -56,8 +56,8 @@ def test_a_build_proves_what_is_required_and_reports_what_it_knows(capsys, tmp_p
         ("main.cell", "cell A {\n on f( { 1 } }", 2, "{"),
         ("main.cell", "\nuse lib::absent", 2, "use lib::absent"),
         ("lib/a.cell", "cell B {\n on f() { missing } }", 2, "missing"),
-        ("soma.toml", TOML + "[serve]\nport = true", 5, "port"),
-        ("soma.toml", TOML + "= 1", 4, "="),
+        ("soma.toml", TOML + "[serve]\nport = true", 4, "port"),
+        ("soma.toml", TOML + "= 1", 3, "="),
     ],
 )
 def test_every_error_has_a_file_range_code_and_fix(capsys, file, text, line, marked):

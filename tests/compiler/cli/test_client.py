@@ -27,7 +27,7 @@ cell Shop {
     on place(order: Order, times: Int = 2) -> Order { orders.set(order.id, order) order }
     on find(id: String) -> Order { orders.get(id) ?? response(404, map("error", "no order {id}")) }
     on count() { orders.len }
-    on share_of(id: String) -> Float { orders.get(id).share }
+    on share_of(id: String) -> Float { orders.get(id)?.share ?? 0.0 }
     on note(a: String, b: Int?) -> String { if b == () { a } else { "{a}{b}" } }
     on nothing() { () }
     on sizes() { map("result", orders.len) }
@@ -100,7 +100,14 @@ def test_rejections_include_the_reason(package: tuple[ModuleType, Server]) -> No
         ) as invalid:
             shop.place({**ORDER, "share": "much"})
         assert invalid.value.fields == [
-            {"field": "order.share", "got": '"much"', "wanted": "Float"}
+            {
+                "field": "order.share",
+                "got": '"much"',
+                "wanted": "Float",
+                "path": ["order", "share"],
+                "code": "type",
+                "params": {"type": "Float"},
+            }
         ]
         with pytest.raises(client.ServiceError, match="500: division by zero"):
             shop.fail_()

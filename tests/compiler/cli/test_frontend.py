@@ -23,7 +23,7 @@ cell Cards {
     on download(name: String) [GET "/api/download", user, effects] { markup("<h2>{name}</h2>") }
 }
 """
-MANIFEST = '[package]\nname = "app"\nedition = "2028"\n[serve]\nfrontend = "web"\n'
+MANIFEST = '[package]\nname = "app"\n[serve]\nfrontend = "web"\n'
 PAGE, SCRIPT, BUNDLE = "<h1>App</h1>", "run();" * 30_000, "/assets/index-BxK3_q9Z.js"
 FILES = {"/index.html": PAGE, BUNDLE: SCRIPT, "/.env": "", "/api/cards": "", "/static/a.js": "a"}
 NAVIGATION = {"Accept": "text/html"}
@@ -40,10 +40,10 @@ with TestClient(asgi) as client:
 
 @pytest.fixture
 def project(cell):
-    cell(PROGRAM, "project/app.cell", None)
-    cell(MANIFEST, "project/soma.toml", None)
+    cell(PROGRAM, "project/app.cell")
+    cell(MANIFEST, "project/soma.toml")
     for name, content in FILES.items():
-        cell(content, f"project/web{name}", None)
+        cell(content, f"project/web{name}")
 
 
 def check_paths(client):
@@ -110,9 +110,9 @@ def test_a_node_serves_the_front_end(project, soma, tmp_path, is_built):
 @pytest.mark.slow
 def test_an_error_handler_leaves_the_404_page_of_an_exported_site(project, cell, tmp_path):
     shaping = "cell Errors { on shaped(error: Map) [error_handler] { { code: error.kind } } }"
-    cell(PROGRAM + shaping, "project/app.cell", None)
+    cell(PROGRAM + shaping, "project/app.cell")
     for name in ("404.html", "about.html"):
-        cell(name, f"project/web/{name}", None)
+        cell(name, f"project/web/{name}")
     server = Server(SERVE, tmp_path, tmp_path / "data")
     try:
         with httpx.Client(base_url=server.url, headers=NAVIGATION) as client:
@@ -125,8 +125,8 @@ def test_an_error_handler_leaves_the_404_page_of_an_exported_site(project, cell,
 
 @pytest.mark.slow
 def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
-    cell(f"setting KEY: String [secret]\n{PROGRAM}", edition=None)
-    cell(f'{MANIFEST}[auth]\nsecret = "env:UNSET"\n', "soma.toml", None)
+    cell(f"setting KEY: String [secret]\n{PROGRAM}")
+    cell(f'{MANIFEST}[auth]\nsecret = "env:UNSET"\n', "soma.toml")
     assert soma("check", "app.cell").code == 0
     assert soma("openapi", "app.cell", "-o", "api.json").code == 0
     assert "/api/cards" in json.loads((tmp_path / "api.json").read_text())["paths"]

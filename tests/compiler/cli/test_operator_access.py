@@ -54,7 +54,7 @@ cell Notes { memory { notes: Map<String, String> [persistent] } }
 def shop(tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
     (folder / "shop.cell").write_text(PROGRAM)
-    (folder / "soma.toml").write_text('[package]\nedition = "2027"\n[auth]\nkeys = "file:keys"\n')
+    (folder / "soma.toml").write_text('[auth]\nkeys = "file:keys"\n')
     keys = {}
     for role in ("operator", "clerk"):
         command = ["auth", "new", role, "--role", role, "--keys", "keys"]
@@ -91,7 +91,9 @@ def test_eval_writes_only_with_write_and_under_the_invariants(evaluate, shop):
     assert evaluate("--write", 'items.set("2", from_json("5"))')[0] == 1
     assert evaluate("--write", 'notes.set("c", "3")  notes.keys') == (0, '["c"]')
     assert any("audit: eval --write by" in line and 'notes.set("c"' in line for line in shop.lines)
-    assert any("wrote 1 row" in one["what"] for one in shop.call("/__soma/state")["changes"])
+    operator = {"Authorization": f"Bearer {shop.keys['operator']}"}
+    state = shop.request("GET", "/__soma/state", headers=operator).body
+    assert any("wrote 1 row" in one["what"] for one in state["changes"])
 
 
 @pytest.mark.soak
@@ -143,7 +145,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
     ],
 )
 def test_eval_can_access_only_memory(code, reason):
-    request = {"code": code, "cell": "", "write": False, "variables": [], "edition": "2027"}
+    request = {"code": code, "cell": "", "write": False, "variables": []}
     with pytest.raises(Rejected, match=reason.replace("()", r"\(\)")):
         compile_code({**request, "sources": {"a.cell": PROGRAM}, "cells": [], "runtime": "somart"})
 
@@ -152,7 +154,7 @@ def test_eval_can_access_only_memory(code, reason):
 @pytest.mark.soak
 def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp_path):
     source = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.len } }"
-    assert soma("build", cell(source, edition=None), *flags).code == 0
+    assert soma("build", cell(source), *flags).code == 0
     server = Server(python_module("app"), tmp_path / "dist", tmp_path / "data")
     try:
         address = server.bus

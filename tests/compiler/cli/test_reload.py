@@ -46,9 +46,8 @@ def project(tmp_path, monkeypatch):
     Path("app.cell").write_text("use lib")
 
 
-@pytest.mark.parametrize("edition", ["", 'edition = "2027"', 'edition = "2028"'])
-def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
-    Path("soma.toml").write_text(f'[package]\nname = "shop"\n{edition}')
+def test_a_reload_checks_and_compiles_once(monkeypatch, capsys):
+    Path("soma.toml").write_text('[package]\nname = "shop"\n')
     server = InProcessServer()
     reloader = Reloader("app.cell", ["app.cell"], server, partial(serve._serve, "app.cell"))
     files = reloader.reload()
@@ -56,17 +55,16 @@ def test_a_reload_checks_compiles_and_warns_once(edition, monkeypatch, capsys):
     compilations = Mock(wraps=compile_pipeline._compilation)
     monkeypatch.setattr(passes, "Checker", checks)
     monkeypatch.setattr(compile_pipeline, "_compilation", compilations)
-    repeated = "" if edition else "on f() { 2 }"
-    Path("lib/new.cell").write_text(f"cell New {{ on f() {{ 1 }} {repeated} }}")
+    Path("lib/new.cell").write_text("cell New { on f() { 1 } }")
     server.started.reset_mock()
 
     reloader.reload(files.changed())
 
     assert (checks.call_count, compilations.call_count) == (1, 1)
-    assert "New" in server.started.call_args.args[0].evidence
+    assert "New" in server.started.call_args.args[0].promises
     printed = capsys.readouterr().err
     assert "lib/new.cell changed: restarting" in printed
-    assert printed.count("warning") == (1 if repeated else 0)
+    assert "warning" not in printed
 
 
 def test_a_watcher_reuses_cells_without_a_cache_on_disk():
@@ -102,7 +100,7 @@ COUNTERS = """cell Shop {{
     }}
     {scale}
     on order() {{ orders.set("all", 1) }}
-    on visit() {{
+    on visit() [public] {{
         visits.set("all", (visits.get("all") ?? 0) + {step})
         visits.get("all")
     }}
@@ -124,7 +122,7 @@ sys.exit(run_command(["serve", "app.cell", "-p", "0", *sys.argv[1:]]))
 def visit(server, start):
     """Call `visit` once the server has started for the given time."""
     url = server.wait_for_log(rf"(?s)(?:.*?listening on (http://[\w.]+:\d+)){{{start}}}")[1]
-    with urllib.request.urlopen(f"{url}/visit", b"", timeout=60) as response:
+    with urllib.request.urlopen(f"{url}/Shop/visit", b"", timeout=60) as response:
         return json.load(response)["result"]
 
 

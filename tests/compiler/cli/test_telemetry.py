@@ -28,8 +28,8 @@ PROGRAM = """
 cell Shop {
     memory { orders: Map<String, Int> [persistent] }
     on order(id: String) { orders.set(id, 1) later ship(id) "taken" }
-    on ship(id: String) { http_get(env("NEXT") + "/pass/" + id) }
-    on pass(id: String) { http_get(env("NEXT") + "/keep/" + id) }
+    on ship(id: String) { http_get((env("NEXT") ?? "") + "/pass/" + id) }
+    on pass(id: String) { http_get((env("NEXT") ?? "") + "/keep/" + id) }
     on keep(id: String) { id }
     after 10ms { later note("started") }
     on note(what: String) { what }
@@ -135,7 +135,9 @@ def test_one_trace_over_three_nodes(
 
 RELAY = """
 cell Shop {
-    on relay(id: String) { http_request("GET", env("TARGET") + "/x?token=s3cret&a=1").status }
+    on relay(id: String) {
+        http_request("GET", (env("TARGET") ?? "") + "/x?token=s3cret&a=1").status
+    }
     on broken(id: String) { 1 / 0 }
 }
 """
@@ -181,7 +183,7 @@ def test_spans_follow_the_http_conventions(collector, tmp_path, monkeypatch) -> 
     assert [[event.name for event in span.events] for span in (fine, broken)] == [[], ["exception"]]
     exception = attributes_of(broken.events[0])
     assert exception["exception.message"] == "division by zero"
-    assert 'shop.cell", line 4, in broken' in exception["exception.stacktrace"]
+    assert 'shop.cell", line 6, in broken' in exception["exception.stacktrace"]
 
 
 @pytest.mark.slow

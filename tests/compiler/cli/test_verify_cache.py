@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from somac.cli.pipeline import result_cache
-from somac.cli.source_commands.check import check_program
 from somac.cli.verify_commands import verify
 from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.cli.verify_commands.verify_progress import RunMonitor
@@ -73,7 +72,7 @@ def test_another_runtime_invalidates_the_cache(program, runs, monkeypatch) -> No
 
 def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
-    verify_files(["app.cell"], Wanted())
+    verify_files(["app.cell"], Wanted(full=True))
     assert "`soma check` finds 1 error in app.cell\n" in capsys.readouterr().err
     with closing(RunMonitor()) as monitor:
         run = verify._VerifyRun(["app.cell"], verify.PAGE, monitor)
@@ -83,17 +82,6 @@ def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     assert "transitoin" in run.mistakes[0]
 
 
-def test_without_an_edition_stderr_qualifies_the_specified_results(program, capsys) -> None:
-    program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
-    assert verify_files(["app.cell"], Wanted()) == 0
-    assert "only with --strict" in capsys.readouterr().err
-    program.write_text(PROGRAM.replace("on f", 'scale { memory: "1Gi" } on f'), "utf-8")
-    assert check_program("app.cell") == 0
-    out, err = capsys.readouterr()
-    assert "✓ budget proven" in out
-    assert "is an estimate" in err
-
-
 @pytest.mark.slow
 def test_the_search_follows_the_current_test_files(program, capsys) -> None:
     program.write_text("""cell A {
@@ -101,7 +89,7 @@ def test_the_search_follows_the_current_test_files(program, capsys) -> None:
         rule "none" seen.len == 0
         on add(word: String) { if sha256(word) == sha256(sha256("tea")) { seen.set("a", 1) } }
     }""")
-    Path("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\nentry = "app.cell"')
+    Path("soma.toml").write_text('[package]\nname = "app"\nentry = "app.cell"')
     assert verify_files(["app.cell"], Wanted()) == 0
     Path("tests").mkdir()
     Path("tests/add.cell").write_text('test "t" { unknown() }')
@@ -132,7 +120,7 @@ def test_no_search_that_reads_a_file_or_a_variable_is_cached(mode, program, monk
         code = verify_files(["app.cell"], Wanted(full=True))
         return code, "data from a hidden row" in capsys.readouterr().out
 
-    program.with_name("soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n', "utf-8")
+    program.with_name("soma.toml").write_text('[package]\nname = "a"\n', "utf-8")
     program.write_text(CARDS.replace("MODE", mode), "utf-8")
     assert verified("off") == (0, False)
     assert verified("open") == (1, True)

@@ -6,7 +6,6 @@ import json
 import os
 import pty
 import subprocess
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,14 +17,9 @@ CLEAN = MACHINE.replace("a -> b", "a -> b { guard { true } }")
 PACKAGE = '[package]\nname = "app"\n'
 
 
-@pytest.fixture
-def cell(cell):
-    return partial(cell, edition=None)
-
-
 @pytest.mark.slow
 def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
-    done = soma("verify", cell(MACHINE))
+    done = soma("verify", cell(MACHINE), "--full")
     assert done.out.startswith(
         "\nState machine 'm': 2 states, initial 'a'\n  States: [a, b]\n\n  ✓ "
     )
@@ -38,12 +32,14 @@ def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
 def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nnever = ["b"]\n', "soma.toml")
-    done = soma("verify", path)
+    done = soma("verify", path, "--full")
     assert done.code == 1
     assert done.err.splitlines() == [
         "Verifying app.cell...",
         "steps of the counter-example to never(state == 'b'):",
         "  a → b: `f` (app.cell:1)",
+        "note: results about states hold for the state graph, which has no data,"
+        " unless they say otherwise",
         "soma.toml: 1 user-defined properties loaded",
         "Temporal: 1 passed, 1 failed",
     ]
@@ -56,7 +52,7 @@ def test_strict_rejects_warnings(soma, cell) -> None:
     path = cell(CLEAN)
     assert soma("verify", path, "--strict").code == 0
     cell(f'{PACKAGE}[verify]\nnever = ["c"]\n', "soma.toml")
-    done = soma("verify", path, "--strict")
+    done = soma("verify", path, "--strict", "--full")
     assert "state 'c' is not declared in state machine 'm'" in done.err
     assert done.code == 1
     assert soma("verify", path).code == 0
@@ -77,7 +73,6 @@ def test_stdout_contains_only_json(soma, cell) -> None:
     ("manifest", "place", "message"),
     [
         ("[verify\n", "soma.toml:1:8", "error: soma.toml: "),
-        ('[verify]\nnever = ["b"]\n', "soma.toml:1:1", "error: soma.toml has no [package] name"),
         (f'{PACKAGE}[verify]\nnever = "b"\n', "soma.toml:4:1", "`never` in [verify] must be"),
         (f"{PACKAGE}[verify]\nctl = {{ x = 1 }}\n", "soma.toml:4:9", "must be a formula in quotes"),
         (f'{PACKAGE}[verify]\nctl = {{ x = "AG(a" }}\n', "soma.toml:4:18", "expected ')'"),
@@ -96,7 +91,7 @@ def test_manifest_error_has_a_location(soma, cell, manifest: str, place: str, me
 def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nctl = {{ x = "AG(a $ b)" }}\n', "soma.toml")
-    assert soma("verify", path).err.splitlines()[1:6] == [
+    assert soma("verify", path).err.splitlines()[:5] == [
         "error: soma.toml: formula `x`: unexpected character '$'",
         "  --> soma.toml:4:19",
         "  |",
@@ -108,7 +103,7 @@ def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
 @pytest.mark.slow
 def test_several_files_are_one_report(soma, cell) -> None:
     first, second = cell(MACHINE), cell(MACHINE.replace("state m", "state n"), "b.cell")
-    done = soma("verify", first, second)
+    done = soma("verify", first, second, "--full")
     assert done.out.count("State machine '") == 2
     assert done.err.startswith("Verifying app.cell...\nVerifying b.cell...\n")
     assert "note: verification is per-cell" in done.err
@@ -154,8 +149,8 @@ def test_colors_only_on_a_terminal(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("--full",)])
-def test_edition_2028_prints_the_same_report_in_a_pipe(soma, cell, tmp_path, options) -> None:
-    cell(f'{PACKAGE}edition = "2028"\n[verify]\nnever = ["b"]\n', "soma.toml")
+def test_the_report_is_the_same_in_a_pipe(soma, cell, tmp_path, options) -> None:
+    cell(f'{PACKAGE}[verify]\nnever = ["b"]\n', "soma.toml")
     piped = soma("verify", cell(MACHINE), *options)
     reader, terminal = pty.openpty()
     command = [*SOMA, "verify", "app.cell", *options]

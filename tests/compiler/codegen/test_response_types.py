@@ -2,12 +2,11 @@
 
 import pytest
 
-from somart.core.base.editions import LATEST
 from tests.support.programs import compile_text
 
 
-def told(source, name="f", edition=LATEST):
-    spec = compile_text(source, edition=edition)
+def told(source, name="f"):
+    spec = compile_text(source)
     info = spec.cells[0].soma_handlers[name]
     return info.returns, info.responses
 
@@ -17,8 +16,8 @@ def told(source, name="f", edition=LATEST):
     [
         ("on f() -> Order { g() } on g() { random(5) }", ("Order", ())),
         ("face { signal f() -> List<Int> } on f() { list(1) }", ("List<Int>", ())),
-        ("face { signal f() -> Map } on f() { 5 }", ("Int", ())),
-        ("on f(a: Int) { a }", ("", ())),
+        ("face { signal f() -> Map } on f() { 5 }", ("Map", ())),
+        ("on f(a: Int) { a }", ("Int", ())),
         ('on f(a: Int) { if a > 1 { "x" } else { "y" } }', ("String", ())),
         ("on f() { response(404, ()) }", ("Map", ("404",))),
         ("on f(s: Int) { response(s, 1) }", ("Map", ("default",))),
@@ -32,7 +31,7 @@ def told(source, name="f", edition=LATEST):
     ],
 )
 def test_response_types(source, expected):
-    assert told(f"cell A {{ {source} }}", edition=None) == expected
+    assert told(f"cell A {{ {source} }}") == expected
 
 
 def test_a_transition_may_be_rejected():

@@ -9,12 +9,11 @@ import pytest
 from somac.codegen import generate
 from somac.load import load_text
 from somac.manifest import Manifest
-from somart.core.base.editions import LATEST
 
 
-def signature(source: str, name: str, edition: str | None = LATEST) -> str:
+def signature(source: str, name: str) -> str:
     """Return the parameter list of a generated method."""
-    program = load_text(source, edition=edition).program
+    program = load_text(source).program
     assert program is not None
     text = generate(program, Manifest()).modules[1].text
     found = re.search(rf"def {name}\(self(?:, )?(.*)\) -> Value:", text)
@@ -37,7 +36,7 @@ def signature(source: str, name: str, edition: str | None = LATEST) -> str:
 )
 def test_declared_types(params, written):
     source = f"cell type Order {{ id: String }} cell A {{ on f({params}) {{ a }} }}"
-    modules = generate(load_text(source, edition=LATEST).program, Manifest()).modules
+    modules = generate(load_text(source).program, Manifest()).modules
     text = next(m.text for m in modules if "def f(" in m.text)
     assert f"def f(self, {written}) -> Value:" in text.replace('"x"', "'x'")
 
@@ -47,10 +46,10 @@ def test_declared_types(params, written):
     [
         ("n", "f(1)", "int"),
         ("n", "f(h())", "int"),
-        ("n", 'f("x")', "Value"),
-        ("n", '"x" |> f()', "Value"),
-        ("n", "f(())", "Value"),
-        ("n", 'f(if n > 1 { 1 } else { "x" })', "Value"),
+        ("n", 'f("x")', "int"),
+        ("n", '"x" |> f()', "int"),
+        ("n", "f(())", "int"),
+        ("n", 'f(if n > 1 { 1 } else { "x" })', "int"),
         ("n = h() n", "f(1)", "Value"),
         ('n = "text" n', "f(1)", "Value"),
     ],
@@ -59,4 +58,4 @@ def test_argument_types_of_internal_calls(body, call, written):
     source = (
         f"cell A {{ on f(n: Int) {{ {body} }} on g(n: Int) {{ {call} }} on h() {{ random(5) }} }}"
     )
-    assert signature(source, "f", edition=None) == f"n: {written}"
+    assert signature(source, "f") == f"n: {written}"

@@ -20,7 +20,7 @@ from tests.support import forked
 from tests.support.commands import SOMA, call_soma, run_python
 from tests.support.programs import load_program
 
-MANIFEST = '[package]\nname = "shop"\nedition = "2028"\nentry = "main.cell"\n'
+MANIFEST = '[package]\nname = "shop"\nentry = "main.cell"\n'
 STOCK = """cell Stock {
     memory { items: Map<Int, Int> [persistent] }
     on few() [GET "/few", public] { items.values |> filter(n => n < 5) |> take(5) }
@@ -117,7 +117,7 @@ def test_moved_code_is_reused_and_reports_its_new_lines():
 def test_eval_lowers_only_the_cell_of_its_code():
     sources = {name: FILES[name] for name in ("main.cell", "stock.cell")}
     request = {"code": "items.len", "cell": "", "write": False, "variables": [], "cells": []}
-    request |= {"sources": sources, "edition": "2028", "runtime": "somart"}
+    request |= {"sources": sources, "runtime": "somart"}
     with lowered_cells() as cells:
         assert "_soma_eval" in eval_compiler.compile_code(request)["python"]
     assert [cell.name for cell in cells] == ["Stock"]
@@ -228,7 +228,7 @@ def test_concurrent_commands_leave_no_wrong_cache():
 
 def test_an_unwritable_cache_only_costs_time(monkeypatch):
     monkeypatch.setenv("SOMA_CACHE_DIR", os.path.join(os.devnull, "unwritable"))
-    assert load_compiled("main.cell").spec().evidence["Stock"].slots > 0
+    assert "Stock" in load_compiled("main.cell").spec().promises
 
 
 # --- work that is not repeated --------------------------------------------------------------------

@@ -66,7 +66,7 @@ def _needs_more(function, count):
 def test_the_required_arguments_are_those_of_the_runtime():
     for name, builtin in BUILTINS.items():
         function = getattr(std, f"{name}_", None) or getattr(std, name, None)
-        if builtin.effects or builtin.min_args or builtin.lambda_only or not builtin.supported:
+        if builtin.effects or builtin.min_args or builtin.lambda_only:
             continue
         if not callable(function):  # the compiler generates its code
             continue
@@ -107,7 +107,7 @@ def test_stored_input_gets_a_warning_exactly_if_the_slot_rejects_it(project, par
     assert "1 passed" in project.soma("test")
 
 
-@pytest.mark.parametrize("command", ["check", "test", "verify", "describe"])
+@pytest.mark.parametrize("command", ["check", "test", "verify"])
 def test_a_command_takes_the_directory_of_a_project(project, command):
     project.write({"main": PROGRAM % ("", "1") + 'test "one" { assert f() == 1 }'})
     assert run_command([command, "."]) == 0

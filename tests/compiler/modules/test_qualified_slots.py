@@ -88,11 +88,6 @@ def test_a_qualified_name_has_the_rights_of_the_bare_one(project):
     assert (codes.count("E209"), codes.count("W036")) == (1, 1)
 
 
-def test_an_older_edition_keeps_its_literal_text(project):
-    Path("main.cell").write_text(source('on run() { ["{Shop.tags.len}"] }'))
-    assert project.run() == ["{Shop.tags.len}"]
-
-
 REFERRER = """memory {
         by_key: Map<Int, Int> [persistent, references(_value -> Shop.tags, cascade)]
         by_code: Map<Int, String> [persistent, references(_value -> Shop.tags.code, cascade)]
@@ -233,7 +228,7 @@ def test_a_top_level_shard_names_one_of_two_slots(project):
 
 def test_first_login_takes_a_qualified_slot():
     text = "cell A { memory { users: Map<String, Int> } on f(c: Caller) [first_login(%s)] { 1 } }"
-    programs = (load_text(text % name, edition="2028").program for name in ("users", "A.users"))
+    programs = (load_text(text % name).program for name in ("users", "A.users"))
     bare, qualified = (program.handlers["f"][0][1].body for program in programs)
     assert bare == qualified
 
@@ -267,7 +262,6 @@ def test_eval_links_the_files_as_the_node_does(project):
             "sources": spec.source_map.sources,
             "links": json.loads(json.dumps(spec.file_links)),
             "cells": [cell.soma_name for cell in spec.cells],
-            "edition": spec.edition,
             "runtime": "somart",
         }
     )

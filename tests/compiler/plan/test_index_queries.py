@@ -10,11 +10,10 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text
-from somart.core.base.editions import LATEST
 from tests.support.programs import load_program
 
 
-def program(handler: str, edition: str | None = LATEST) -> Program:
+def program(handler: str) -> Program:
     """Wrap a handler in a cell with orders and their state machine."""
     text = f"""cell Shop {{
     memory {{ orders: Map<String, Map> names: Map<String, String> }}
@@ -22,12 +21,15 @@ def program(handler: str, edition: str | None = LATEST) -> Program:
     {handler}
     on fits(o: Map) {{ o.total > 5 }}
 }}"""
-    return load_program(text, edition=edition)
+    return load_program(text)
 
 
 FOUND = {
     "on f(c: String) { orders.values |> filter(o => o.customer == c) }": ("customer",),
-    "on f(c: String) { filter(orders.values, o => c == o.customer && fits(o)) }": ("customer",),
+    "on f(c: String) { filter(orders.values, o => c == o.customer && fits(o)) }": (
+        "customer",
+        "total",
+    ),
     "on f(c: Int) { orders.values |> filter(o => o.total > c && o.customer == 1) }": (
         "customer",
         "total",
@@ -45,42 +47,44 @@ FOUND["on f(c: String) { orders.values |> filter(o => o.customer == c || o.total
     "customer",
 )
 FOUND["on f() { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } 0 }"] = ("a",)
+FOUND["on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }"] = (
+    "customer",
+    "total",
+)
+FOUND['on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }'] = ("due",)
 NOT_FOUND = [
     'on f() { orders.values |> agg("kind", "price:sum") }',
-    "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # may fail
     "on f() { orders.values |> filter(o => o.customer == o.payer) }",
     "on f() { orders.values |> filter(o => o.total == random()) }",  # differs for each row
     "on f() { orders.values |> filter(o => o.total == next_id()) }",
     "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
     "on f() { orders.values |> filter(o => o.customer != 1) }",
     "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # a result
-    'on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }',
     "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable
 ]
 
 
 @pytest.mark.parametrize(("handler", "columns"), FOUND.items())
 def test_an_index_is_found(handler: str, columns: tuple[str, ...]) -> None:
-    assert [plan.index for plan in plans(program(handler, edition=None))] == [columns]
+    assert [plan.index for plan in plans(program(handler))] == [columns]
 
 
 @pytest.mark.parametrize("handler", NOT_FOUND)
 def test_no_index_is_used_where_it_would_change_behavior(handler: str) -> None:
-    assert not any(plan.index for plan in plans(program(handler, edition=None)))
+    assert not any(plan.index for plan in plans(program(handler)))
 
 
 def test_a_line_is_explained() -> None:
-    text = plans_text(
-        program("on f() { orders.values |> count(o => o.open == true) }", edition=None), 4
-    )
+    text = plans_text(program("on f() { orders.values |> count(o => o.open == true) }"), 4)
     assert text.splitlines()[:3] == [
         "app.cell:4  f  orders.values",
         "    counts the rows with open == true without reading them",
         "    using the index of open",
     ]
-    assert plans_text(program("on f() { orders.get(1) }", edition=None), 4).splitlines() == [
+    assert plans_text(program("on f() { orders.get(1) }"), 4).splitlines()[:2] == [
         "cost per call:",
-        "    Shop.f is bounded: at most 1 row",
+        "    Shop.f is bounded: at most 1 row in 2 round trips"
+        " (on PostgreSQL, it first tries one statement, and starts over if that misses)",
     ]
 
 
@@ -89,7 +93,7 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
     memory { orders: Map<String, Map> [indexed(customer), indexed(due)] }
     on f(c: String, n: Int) { orders.values |> filter(o => o.customer == c && o.total > n) }
 }"""
-    loaded = load_text(text, "app.cell", edition=LATEST)
+    loaded = load_text(text, "app.cell")
     assert loaded.program is not None
     assert [plan.index for plan in plans(loaded.program)] == [("customer",)]
     assert plans_text(loaded.program, 2).splitlines()[:3] == [
@@ -100,20 +104,6 @@ def test_a_declared_index_replaces_an_inferred_one() -> None:
     assert not check(loaded.program, Manifest())
     layout = plans_of(loaded.program).layout(*loaded.program.slots["orders"])
     assert list(map(str, layout.indexes)) == [".customer:Any; .total:Any", ".due:Any"]
-
-
-def test_a_comparison_that_cannot_use_an_index_is_reported() -> None:
-    late = program(
-        "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }", edition=None
-    )
-    found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
-    assert found == [
-        "this query scans every row, because `o.customer == c` is not the first condition"
-    ]
-    first = program(
-        "on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }", edition=None
-    )
-    assert not [d for d in check(first, Manifest()) if d.code == "A360"]
 
 
 def test_a_plan_shows_pagination() -> None:
@@ -131,7 +121,7 @@ def lines_of(query: str, scale: str = "consistency: eventual", properties: str =
     scale {{ replicas: 3, shard: orders, {scale} }}
     on f() {{ {query} }}
 }}"""
-    (plan,) = plans(load_text(text, "app.cell", edition=LATEST).program)
+    (plan,) = plans(load_text(text, "app.cell").program)
     return plan.brief
 
 

@@ -8,14 +8,13 @@ from textwrap import dedent
 import pytest
 
 from somac.cli.pipeline.compile_pipeline import read
-from somac.manifest import Manifest, load_manifest
+from somac.manifest import Manifest
 from somac.prove import prove
 from somac.prove.goals.program_proofs import ProgramProofs
 from somac.prove.invariants import induction
 from somac.prove.symbolic import assumptions
 from somac.verify.data_rules import with_rules
 from somac.verify.logic.model_cache import ModelCache
-from somart.core.base.editions import LATEST
 from tests.support.paths import TESTS
 from tests.support.programs import load_program
 
@@ -24,12 +23,12 @@ SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persist
 POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 
 
-def program_of(body, edition=LATEST, before=""):
-    return load_program(f"{before} cell C {{ {body} }}", edition=edition)
+def program_of(body, before=""):
+    return load_program(f"{before} cell C {{ {body} }}")
 
 
-def proof_of(body, edition=LATEST, before=""):
-    return prove(program_of(body, edition, before), Manifest())["r"]
+def proof_of(body, before=""):
+    return prove(program_of(body, before), Manifest())["r"]
 
 
 def proofs_of(path):
@@ -54,12 +53,6 @@ PAIRS = {
         f"{SLOTS} {POSITIVE} on f(id: String, x: Int) {{ n.set(id, ? % 3) }}",
         "abs(x)",
         "x",
-    ),
-    "declared types are not trusted": (
-        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-        "on f(id: String, x: ?) { n.set(id, x) }",
-        "Int",
-        "Any",
     ),
     "a rule must not fail": (
         f'{SLOTS} rule "r" ? on f(id: String) {{ n.set(id, 1) }}',
@@ -127,12 +120,6 @@ PAIRS = {
         '!n.has("a")',
         "true",
     ),
-    "a reserved key is not counted": (
-        f'{SLOTS} rule "r" n.len == (m.get("count") ?? 0) on f() {{ require !n.has(?) else no  '
-        'n.set(?, 1)  m.set("count", (m.get("count") ?? 0) + 1) }',
-        '"_a"',
-        '"__a"',
-    ),
     "the clock advances": (
         f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) > ? '
         "on f(id: String, at: Int) { require at > 0 && at > now() else no  n.set(id, at) }",
@@ -191,13 +178,6 @@ PAIRS = {
         "[enforced]",
         "",
     ),
-    "an enforced rule skips hidden rows": (
-        f'{SLOTS} rule "r" !n.has(_id) || m.has("a") '
-        'rule "other" [enforced] !n.has(_id) || m.has("a") '
-        'on f() { m.set("a", 1)  n.set("?", 1) } on g() { m.delete("a") }',
-        "k",
-        "__k",
-    ),
     "an enforced rule holds only between transactions": (
         f'{SLOTS} {POSITIVE} rule "other" [enforced] (m.get(_id) ?? 0) >= 0 '
         'on g(x: Int) { m.set(1, x) } on f(ids: List<String>) { m.set("a", ?) '
@@ -236,12 +216,6 @@ PAIRS = {
         'on _g(x: Int, y: Int) { ?.set("a", y)  if x > 0 { _g(x - 1, y - 1) } }',
         "m",
         "n",
-    ),
-    "a request handler is not validated": (
-        f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-        "on ?(a: String, b: String, c: Int) { n.set(a, c) }",
-        "plain",
-        "request",
     ),
     "a subscription can call only public handlers": (
         f'{SLOTS} {POSITIVE} on init() {{ subscribe("ws://127.0.0.1:9") }} '
@@ -283,10 +257,7 @@ PAIRS = {
 def test_only_the_correct_program_is_proved(name):
     template, right, wrong = PAIRS[name]
     template = template.replace("??", "\0")
-    proofs = [
-        proof_of(template.replace("?", text).replace("\0", "??"), edition=None)
-        for text in (right, wrong)
-    ]
+    proofs = [proof_of(template.replace("?", text).replace("\0", "??")) for text in (right, wrong)]
     assert proofs[0].obstacle is None
     assert not proofs[1].proved
 
@@ -298,14 +269,9 @@ def test_a_default_fills_a_missing_field():
     assert not proof_of(body, before="cell type U { a: Int, n: Int = 1 }").proved
 
 
-def test_checked_writes_and_validated_input_are_guarantees(tmp_path):
+def test_checked_writes_are_a_guarantee():
     body = f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) + 0 != () '
-    assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }", edition="2027").proved
-    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n[serve]\ntypes = "loose"\n')
-    manifest, _ = load_manifest(str(tmp_path / "app.cell"))
-    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }", edition=None), manifest)[
-        "r"
-    ].proved
+    assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }").proved
 
 
 def test_a_proof_names_its_lemmas_and_assumptions():
@@ -351,13 +317,12 @@ def test_a_failed_induction_shows_the_step_and_its_state():
 
 
 def test_a_construct_that_is_not_modelled_is_named():
-    obstacle = proof_of(
-        f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}", edition=None
-    ).obstacle
+    handler = "on f(x: Float) { n.set(1, to_int(x * x) ?? 0) }"
+    obstacle = proof_of(f"{SLOTS} {POSITIVE} {handler}").obstacle
     assert obstacle.kind == "unmodelled"
     assert obstacle.message == "`f` may break it"
     span = obstacle.note.span
-    assert span.source.text[span.start : span.end] == "x * x"
+    assert span.source.text[span.start : span.end] == "to_int(x * x)"
 
 
 def test_proofs_are_cached_until_their_dependencies_change():

@@ -5,7 +5,6 @@ import pytest
 from somac.frontend import nodes as n
 from somac.load import load
 from somac.typecheck import infer
-from somart.core.base.editions import LATEST
 from tests.support.paths import ROOT
 from tests.support.programs import load_program
 
@@ -27,11 +26,8 @@ cell A {
 """
 
 
-def messages(body, result="", edition=LATEST):
-    return [
-        found.message
-        for found in infer(load_program(PROGRAM % (result, body), edition=edition)).mismatches
-    ]
+def messages(body, result=""):
+    return [found.message for found in infer(load_program(PROGRAM % (result, body))).mismatches]
 
 
 @pytest.mark.parametrize(
@@ -88,7 +84,6 @@ def test_inferred_types(body, shown):
         "users.keys |> map(k => users.get(k).age)",
         "if len(us) > 0 { first(us).age }",
         '(o ?? map()).age + (o ?? map("age", 0)).age',
-        '(notes.get(s) ?? "").title',
         "age(any) + age(m) + m.a.b + any.c(1)",
         'age(map("name", s, "age", n))',
         'u |> with("token", s) |> with("age", "hidden")',
@@ -99,12 +94,10 @@ def test_inferred_types(body, shown):
         "let sum = 0\nfor k in users.keys { sum += users.get(k).age\nusers.delete(k) }",
         "require users.has(s) else no\nif n > 0 { users.delete(s) } else { users.get(s).age }",
         "for k in stock.keys { print(stock.get(k).age, k[0] + 1) }",
-        '1 == "1"',
-        'map("a", 1).b',
     ],
 )
 def test_correct_or_undeclared_code_gets_no_message(body):
-    assert messages(body, edition="2027") == []
+    assert messages(body) == []
 
 
 @pytest.mark.parametrize(
@@ -130,7 +123,9 @@ def test_correct_or_undeclared_code_gets_no_message(body):
         ("Circle(s)", "expected Float, got String"),
         ('(counts.get(s) ?? "0") + 1', "cannot apply `+`"),
         ("uppercase(n)", "argument 1 of `uppercase`: expected a String, got Int"),
-        ("require u else no", "`require` takes a Bool"),
+        ('(notes.get(s) ?? "").title', "its type is String"),
+        ('1 == "1"', "cannot compare Int and String"),
+        ('map("a", 1).b', "has no field 'b'"),
         ("for i in n { print(i) }", "`for` takes a List"),
         ("users.set(u, s)", "key of slot 'users'"),
         ('users.set(s, u |> without("age"))', "field 'age' of 'User' is missing"),
@@ -151,7 +146,7 @@ def test_correct_or_undeclared_code_gets_no_message(body):
     ],
 )
 def test_one_mistake_gets_one_message(body, part):
-    (message,) = messages(body, edition="2027")
+    (message,) = messages(body)
     assert part in message
 
 
@@ -163,13 +158,12 @@ def test_one_mistake_gets_one_message(body, part):
         ("us |> count(x => { return true })", 0),
         ("if n > 0 { n }", 1),
         ("if n > 0 { return s }\nn", 1),
-        ("match n { 1 -> 2 }", 1),
         ("for x in us { if x.age > 1 { return x.age } }", 1),
         ("let x = n", 1),
     ],
 )
 def test_every_return_path_matches_the_declared_result(body, count):
-    assert len(messages(body, "-> Int", edition="2027")) == count
+    assert len(messages(body, "-> Int")) == count
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from somac.frontend.program import handlers_of
 from somac.load import load_text
 from somac.verify.machines.constant_propagation import VALUES_MAX, ConstantPropagation
-from somart.core.base.editions import LATEST
 from tests.compiler.verify.verify_programs import about, report_on
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
@@ -21,7 +20,7 @@ def program(*handlers: str, more: str = "") -> str:
 
 def known(text: str, name: str = "_go") -> dict[str, list[str]]:
     """Return the possible values of each handler parameter whose values are known."""
-    loaded = load_text(text, edition=LATEST)
+    loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
     constants = ConstantPropagation(loaded.program)
@@ -36,13 +35,9 @@ DROP = 'on drop(id: String) { _go(id, "gone") }'
 
 
 def test_literals_of_all_calls_are_the_targets() -> None:
-    report = report_on(program(PAY, SEND, DROP, GO), edition=None)
+    report = report_on(program(PAY, SEND, DROP, GO))
     assert about(report, "refinement") == [
         "P refinement: handler `_go` ⟶ {gone, paid, sent}",
-    ]
-    assert about(report, "isolated") == [
-        "P think-isolated: CTL safety properties hold regardless of LLM output (1 handlers,"
-        " 3 literal transitions, 0 dynamic)"
     ]
 
 

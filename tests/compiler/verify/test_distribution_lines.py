@@ -9,16 +9,15 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.checks.distribution import NOT_ENFORCED, distribution_block, plan_of
 from somac.verify.results.text_report import note_lines
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import CAPABILITIES, delivers
-from tests.compiler.verify.verify_programs import lines, machine, report_on
+from tests.compiler.verify.verify_programs import lines, report_on
 
 SLOTS = "memory { s: Map<String, Int> [persistent, consistent] l: Map<String, Int> [local] }"
 
 
 def scaled(scale: str, slots: str = SLOTS, more: str = "") -> list[str]:
     """Return the report lines for a runtime that provides every guarantee."""
-    program = load_text(f"cell A {{ {slots} scale {{ {scale} }} {more} }}", edition=LATEST).program
+    program = load_text(f"cell A {{ {slots} scale {{ {scale} }} {more} }}").program
     assert program is not None
     block = distribution_block(program.cells[0], lambda name: True)
     assert block is not None
@@ -35,7 +34,8 @@ def test_full_capabilities_reproduce_the_papers_report() -> None:
         "P shard 's' is [persistent] — data survives node restart",
         "P consistency: strong — [consistent] memory 's' with linearizable reads/writes",
         "P CAP: CP mode — consistent + partition-tolerant (availability reduced during partitions)",
-        "P scheduler: 'every' blocks run on leader node only (leader = lowest node ID)",
+        "P scheduler: 'every' blocks run on leader node only"
+        " (leader = Raft leader, or the lease holder on PostgreSQL)",
         "P quorum: 26/50 nodes needed — tolerates 24 failures",
         "P memory 'l' is node-local — not distributed (fast path)",
     ]
@@ -43,9 +43,9 @@ def test_full_capabilities_reproduce_the_papers_report() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("level", "leader"), [("strong", "Raft"), ("eventual", "lowest node ID")])
-def test_an_edition_names_the_real_leader(level, leader):
+def test_the_report_names_the_real_leader(level, leader):
     text = f"cell A {{ scale {{ replicas: 3, consistency: {level} }} every 30s {{ 1 }} }}"
-    report = verify([load_text(text, edition="2027").program], Manifest(), delivers)
+    report = verify([load_text(text).program], Manifest(), delivers)
     assert any(f"(leader = {leader}" in line for line in lines(report))
 
 
@@ -140,9 +140,7 @@ def test_tolerance_fails_for_unreplicated_data(scale: str, behind: str | None) -
 
 @pytest.mark.parametrize("replicas", [50, 5000])
 def test_quorum_arithmetic(replicas: int) -> None:
-    program = load_text(
-        f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}", edition=LATEST
-    ).program
+    program = load_text(f"cell A {{ {SLOTS} scale {{ replicas: {replicas} shard: s }} }}").program
     assert program is not None
     plan = plan_of(program.cells[0])
     assert 2 * plan.quorum > replicas >= 2 * (plan.quorum - 1)
@@ -187,13 +185,9 @@ def test_lost_signals_and_orphans() -> None:
     ]
 
 
-def test_the_parent_emits_and_delegates() -> None:
-    parent = 'runtime { emit go() emit lost() } on f() { delegate("B", "ping", 1) }'
-    found = composition("cell A { on go() { 1 } } cell B { on ping(n: Int) { n } }", parent)
-    assert found == [
-        "P composition: 1 signal pairs matched",
-        "W composition: cell '(parent)' emits signal 'lost' but no sibling handles it",
-    ]
+def test_the_parent_delegates() -> None:
+    found = composition("cell B { on ping(n: Int) { n } }", 'on f() { delegate("B", "ping", 1) }')
+    assert found == []
 
 
 def test_an_interior_without_signals_has_no_block() -> None:
@@ -201,33 +195,6 @@ def test_an_interior_without_signals_has_no_block() -> None:
 
 
 # --- protocols -----------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("steps", "found"),
-    [
-        ("x -> y: hear(a)", ["P protocol 'T': 1 steps all match"]),
-        (
-            "x -> y: hear(a) x -> z: hear(a)",
-            ["F protocol 'T': role 'z' is not declared in `roles:`"],
-        ),
-        ("x -> y: shout(a)", ["F protocol 'T': role 'y' (cell 'B') has no handler for 'shout'"]),
-        (
-            "x -> y: hear(a, b)",
-            ["F protocol 'T': message 'hear' declares 2 arg(s), handler expects 1"],
-        ),
-    ],
-)
-def test_protocols(steps: str, found: list[str]) -> None:
-    program = f"protocol T {{ roles: x = A, y = B {steps} }} cell A {{ on f() {{ 1 }} }}"
-    report = report_on(f"{program} cell B {{ on hear(a: Int) {{ a }} }}")
-    assert lines(report) == found
-    assert report.blocks[0].name == "protocol/T"
-
-
-def test_protocols_are_listed_after_all_cells() -> None:
-    program = "protocol T { roles: x = A x -> x: f() } " + machine("a -> b", "on f() { 1 }")
-    assert [block.name for block in report_on(program).blocks] == ["m", "protocol/T"]
 
 
 EVERY, AFTER = "every 1s { 1 }", "after 1s { 1 }"

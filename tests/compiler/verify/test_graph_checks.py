@@ -229,29 +229,10 @@ def test_another_cell_can_drive_the_only_machine() -> None:
 # --- isolation, model calls ----------------------------------------------------------------------
 
 
-def test_isolation_needs_literal_targets() -> None:
-    body = 'on f() { transition(1, "b") }\non g(t: String) { transition(1, t) }'
-    assert about(report_on(machine("a -> b", body), edition=None), "think") == [
-        "W NOT think-isolated: handler `g` uses a dynamic (computed) transition target"
-        " — safety under adversarial LLM is not proven for this cell"
-    ]
-
-
-@pytest.mark.parametrize(("edition", "count"), [("2027", 1), ("2028", 0)])
-def test_edition_2028_does_not_mention_models_without_tools(edition, count) -> None:
+def test_the_report_does_not_mention_models() -> None:
     source = machine("a -> b", 'on f() { transition(1, "b") }')
-    report = verify([load_text(source, edition=edition).program], Manifest(), bool)
-    assert len(about(report, "LLM")) == count
-
-
-def test_tools_must_not_perform_transitions() -> None:
-    program = (
-        'cell A { face { tool go(x: Int) -> Int "goes" } state m { a -> b }\n'
-        'on go(x: Int) { transition(x, "b") } on ask() { think("?") think("!") } }'
-    )
-    found = lines(report_on(program))
-    assert any("tool `go` has a handler that calls transition()" in line for line in found)
-    assert found[-1] == "P effects: handler `ask` calls think() 2× — can dispatch [go]"
+    report = verify([load_text(source).program], Manifest(), bool)
+    assert about(report, "LLM") == []
 
 
 # --- termination ---------------------------------------------------------------------------------
@@ -269,9 +250,9 @@ RECURSION = "recursive call without provable decreasing argument"
     [
         ("on f(n: Int) { for i in range(0, n) { i } }", None),
         ("on f(n: List) { for i in n { i } for j in n.x { j } for k in n.keys() { k } }", None),
-        ("on f(n: Int) { for i in [1, 2] { i } }", FOR),
+        ("on f(n: Int) { for i in [1, 2] { i } }", None),
         ("on f(n: Int) { for [loop_bound(2)] i in [1, 2] { i } }", None),
-        ("on f(n: List) { for i in n |> sort() { i } }", FOR),
+        ("on f(n: List) { for i in n |> sort() { i } }", None),
         ("on f(n: Int) { while n > 0 { n -= 1 } }", WHILE),
         ("on f(n: Int) { while [loop_bound(9)] n > 0 { n -= 1 } }", WHILE),
         ("on f(n: Int) { if n < 2 { return 1 } n * f(n - 1) }", None),
@@ -294,7 +275,7 @@ RECURSION = "recursive call without provable decreasing argument"
 )
 def test_termination(body: str, reason: str | None) -> None:
     source = machine("a -> b", body)
-    report = report_on(source, edition=None) if reason == FOR else report_on(source)
+    report = report_on(source)
     if reason is None:
         count = body.count("on ")
         assert about(report, "terminat") == [
@@ -419,14 +400,3 @@ def test_an_unknown_final_state_does_not_make_other_states_final() -> None:
     report = report_on(machine("initial: a a -> b"), '[verify]\nfinal = ["done"]')
     assert "F deadlock states: [b]" in lines(report)
     assert not report.passed
-
-
-def test_a_computed_target_in_another_cell_ends_isolation() -> None:
-    program = machine("a -> b", 'on f() { transition(1, "b") }')
-    foreign = "cell B { on g(t: String) { transition(1, t) } }"
-    found = about(report_on(program + foreign, edition=None), "think-isolated")
-    assert found[0].startswith("W NOT think-isolated: handler `B.g` uses a dynamic (computed)")
-    literal = about(
-        report_on(program + 'cell B { on g() { transition(1, "b") } }', edition=None), "isolated"
-    )
-    assert literal[0].endswith("(2 handlers, 2 literal transitions, 0 dynamic)")

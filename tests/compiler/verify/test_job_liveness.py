@@ -11,7 +11,6 @@ from somac.load import load_text
 from somac.schedule.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somac.verify.results.report import VerifyReport, status_of, verdict_of
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 
@@ -39,7 +38,6 @@ def judged(*handlers: str, transitions: str = ARROWS, toml: str = DEMANDS) -> Ve
     loaded = load_text(
         SHOP.format(transitions=transitions, handlers=" ".join(handlers)),
         "shop.cell",
-        edition=LATEST,
     )
     assert loaded.program is not None, loaded.diagnostics
     program, manifest = loaded.program, manifest_of(toml)
@@ -264,7 +262,7 @@ def test_a_timeout_with_typed_rows_is_proved_unless_a_type_can_reject_it(key, fa
     source = RESTOCKING.replace("KEY", key)
     for old, new in faults.items():
         source = source.replace(old, new)
-    program = load_text(source, "shop.cell", edition=LATEST).program
+    program = load_text(source, "shop.cell").program
     manifest = manifest_of('[verify]\neventually = ["expired"]')
     report = with_liveness(verify([program], manifest, delivers), program, manifest)
     assert (verdict_of(report.verdicts[-1]) == "proved") == (not faults)
@@ -290,7 +288,6 @@ def test_an_emitted_test_passes_until_the_entity_is_no_longer_stuck(
     files = emitted_tests(report, source.name)
     assert files
     assert not skipped_counterexamples(report)
-    (tmp_path / "soma.toml").write_text(f'[package]\nname = "shop"\nedition = "{LATEST}"\n')
     for name, text in files.items():
         assert "stuck_after" in text
         code, names = f"{text}\n{Path(name).stem}()", {"__file__": str(tmp_path / name)}

@@ -16,10 +16,10 @@ from somac.load import load_text
 from somac.verify import precomputed_models, verify
 from somac.verify.logic.model_cache import ModelCache
 from somac.verify.results.json_report import json_report
-from somart.core.base.editions import LATEST
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.commands import SOMA
+from tests.support.paths import ROOT
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 
@@ -30,7 +30,7 @@ def cell(name: str, arrows: str = "a -> b b -> c a -> c") -> str:
 
 
 def report(text: str, memory: ModelCache) -> str:
-    program = load_text(text, edition=LATEST).program
+    program = load_text(text).program
     assert program is not None
     return json_report(verify([program], manifest_of(TOML), delivers, memory))
 
@@ -93,9 +93,11 @@ def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
             source, tmp_path / "copy" / source.name, ignore=shutil.ignore_patterns("__pycache__")
         )
 
+    shutil.copytree(ROOT / "templates", tmp_path / "copy" / "templates")
+
     def verified() -> str:
         done = subprocess.run(
-            [*SOMA, "verify", "app.cell"],
+            [*SOMA, "verify", "app.cell", "--full"],
             cwd=tmp_path,
             env={
                 **os.environ,

@@ -91,7 +91,7 @@ def rule_in_json(small_search, source, **more):
 )
 def test_all_formats_agree(small_search, monkeypatch, source, mark, verdict, codes):
     monkeypatch.setattr(RuleSearch, "_candidates", lambda *_: [])  # most of the time
-    code, piped = small_search(source, "verify")
+    code, piped = small_search(source, "verify", "--full")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
     assert line.endswith(f"({verdict})") if mark in "✓~" else f"  verdict: {verdict}\n" in piped
@@ -170,10 +170,10 @@ def test_duplicate_findings_share_a_number(small_search):
     assert page.count("(inconclusive, see 2)") == 2
 
 
-def test_a_blocked_entity_makes_liveness_inconclusive_in_a_pipe_too(small_search):
+def test_a_blocked_entity_makes_liveness_inconclusive_in_both_reports(small_search):
     source = (Path(__file__).parent / "elusive/release-never-succeeds/app.cell").read_text()
     run = partial(small_search, source, settings='after.held.eventually = ["free"]')
-    assert re.search("⚠ after.* — an entity remains in 'held'", run("verify")[1])
+    assert re.search("⚠ after.* — an entity remains in 'held'", run("verify", "--full")[1])
     assert "eventually free (inconclusive, see 1)" in run("page")[1]
     assert (run("verify")[0], run("verify", "--strict")[0]) == (0, 1)
 
@@ -230,15 +230,15 @@ def test_the_business_rules_of_the_examples_are_proved(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("command", "mark", "edition", "code"),
+    ("command", "mark", "code"),
     [
-        ("(pop 2)", "enforced", "2028", 0),
-        (None, "proved", "2027", 0),
-        ("(check-sat", "proved", "2028", 1),
+        ("(pop 2)", "enforced", 0),
+        (None, "proved", 1),
+        ("(check-sat", "proved", 1),
     ],
 )
 def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
-    small_search, monkeypatch, capsys, command, mark, edition, code
+    small_search, monkeypatch, capsys, command, mark, code
 ):
     import z3
 
@@ -253,7 +253,6 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
     if command is None:
         monkeypatch.setitem(sys.modules, "z3", None)
     Path("app.cell").write_text(till(mark=mark))
-    Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"')
     assert invoke(["build", "app.cell", "-o", "dist", "--runtime", "shared"]) == code
     assert ('"no debt" requires a proof' in capsys.readouterr().err) == (mark == "proved")
     assert Path("dist/app").exists() == (code == 0)
@@ -268,14 +267,14 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
     ],
 )
 def test_a_rule_that_names_something_unknown_fails(small_search, more, settings):
-    code, piped = small_search(till(more), "verify", settings=settings)
+    code, piped = small_search(till(more), "verify", "--full", settings=settings)
     assert code == 1
     assert "✗ r — not explored: undefined " in piped
 
 
 def test_a_vacuous_rule_is_inconclusive(small_search, monkeypatch):
     pretend(monkeypatch, vacuous="it never applies")
-    assert "⚠ no debt — it never applies" in small_search(till(), "verify")[1]
+    assert "⚠ no debt — it never applies" in small_search(till(), "verify", "--full")[1]
     assert (small_search(till(), "verify")[0], small_search(till(), "verify", "--strict")[0]) == (
         0,
         1,
@@ -305,8 +304,8 @@ def test_verdicts_arrive_before_the_report_in_which_rules_come_first(
 
     monkeypatch.setattr(workers, "WORKERS", 1)
     monkeypatch.setattr(RuleSearch, "last_rounds", last_rounds)
-    assert invoke(["verify", "app.cell"]) == 1
+    assert invoke(["verify", "app.cell", "--full"]) == 1
     out, err = capsys.readouterr()
     assert out.startswith("\n  Rules:\n")
-    assert "cluster: recovers" in err
-    assert "✓" not in err
+    assert "cluster 'Till/scale'" in err
+    assert "no debt" not in err
