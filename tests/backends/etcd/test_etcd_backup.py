@@ -186,7 +186,10 @@ def test_replicas_that_had_not_converged_are_merged(etcd):
         store(node, "Audit.pages#stamps", "deleted", version)
     back_up().check()
     assert rows_of("Audit.hits") == {"all": "321"}
-    assert list(rows_of("Audit.trail#log").values()) == [*(f"p{n}" for n in range(2, 14)), "only on n2"]
+    assert list(rows_of("Audit.trail#log").values()) == [
+        *(f"p{n}" for n in range(2, 14)),
+        "only on n2",
+    ]
     assert rows_of("Audit.pages").keys() == {f"p{n}" for n in range(3, 14)}
 
 

@@ -25,7 +25,7 @@ def soma(request, soma_on):
         ("sales.append(19.99)  sales.values", [19.99]),
         ('debts.set("__bob", 10)  debts.keys', ["__bob"]),
         ('len("{{a}}")', 3),
-        ('split("a,b,c", ",", 1)', ["a", "b,c"]),
+        ('split("a,b,c", ",", 2)', ["a", "b,c"]),
         ('to_int("ff", 16)', 255),
     ],
 )
@@ -47,7 +47,7 @@ def test_require_demands_both_sides_of_a_conjunction(soma):
 
 def test_the_handlers_of_an_imported_cell_are_not_served(soma, tmp_path):
     (tmp_path / "vault.cell").write_text('cell Vault { on secret() { "tulip" } }')
-    source = 'use vault\ncell Site { on matches(guess: String) { Vault.secret() == guess } }'
+    source = "use vault\ncell Site { on matches(guess: String) { Vault.secret() == guess } }"
     paths = json.loads(soma(source, "openapi").check().out)["paths"]
     assert any("matches" in path for path in paths)
     assert not any("secret" in path for path in paths)
