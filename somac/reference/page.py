@@ -54,7 +54,7 @@ The deprecated builtins take precedence too: {deprecated}.
 _RARELY_NEEDED = """\
 ## Rarely needed
 
-These are [left out of completion](command-line.md#hidden-commands-builtins-and-annotations).
+These are [left out of completion](command-line.md#hidden-builtins-and-annotations).
 """
 _COMMON_FAMILIES = ("higher order", "queries", "core", "strings", "lists", "maps", "numbers")
 """The families that come first. The others follow in catalog order."""

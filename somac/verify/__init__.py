@@ -8,7 +8,6 @@ Reading order, from the lowest layer up:
 4. `results/`: the results as data, as text and as JSON.
 5. `checks/`: the checks that fill the report.
 6. `selection` and `verify`: the choice of properties, and the entry point.
-7. `access_table` and `access_file`: who can do what, as data and as a committed file.
 """
 
 from .verify import verify

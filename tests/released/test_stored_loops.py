@@ -18,7 +18,7 @@ cell A {
 }
 """
 DIGEST = "c6e8aca9a561d4f2"
-"""What 0.5.0 has stored, without an edition, for a job whose arguments have their declared types."""
+"""What 0.5.0 has stored, without an edition, for a job with arguments of their declared types."""
 
 
 def test_a_job_of_an_older_dialect_keeps_its_digest():

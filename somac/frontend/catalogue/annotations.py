@@ -130,8 +130,6 @@ policies#annotations-of-handlers
 cells#handlers
     deterministic           HANDLER        it uses no clock, randomness, network or files
 
-command-line#recording-and-replaying
-
 cells#native-handlers
     native                  HANDLER        restricted, statically typed code
 
@@ -267,7 +265,7 @@ schema-changes#numbered-migrations
     skip_rules              MIGRATION      converted rows may violate enforced rules
     same("NEW", "OLD")      MIGRATION      confirms that an edit gives the same results
 
-cells#rare-declarations
+cells#rare-slot-properties
     replicated(3)           SLOT           the number of stored copies
     sampled                 SLOT           reads may be sampled
     max_element_bytes(1024)   SLOT         larger items of a List are rejected

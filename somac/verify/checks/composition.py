@@ -1,4 +1,4 @@
-"""Composition checks: signals inside an interior, and protocols between cells."""
+"""Composition checks: signals inside an interior."""
 
 from __future__ import annotations
 

@@ -12,7 +12,6 @@ Reading order, from the lowest layer up:
 6. `web/`: responses, forms, sessions and outgoing connections.
 7. `conversions`, `files` and `queries`: conversions, files, and pipelines over slots.
 8. `native/`: the builtins of `[native]` handlers.
-9. `released_queries`: the calls in packages of earlier versions.
 """
 
 # Every imported name is offered.

@@ -84,7 +84,7 @@ def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None
         f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         # The examples of builtins are fragments, which are checked below in their program.
-        if page.name not in ("editions.md", "diagnostics.md", "builtins.md")
+        if page.name not in ("diagnostics.md", "builtins.md")
         for block in fences(page)
         # A test file or a migration is no program. The commands of its page check it with one.
         if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))

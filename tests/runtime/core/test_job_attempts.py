@@ -13,6 +13,7 @@ import pytest
 import trio
 import trio.testing
 
+import somart.core.std
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT
 from somart.core.jobs import dispatcher
