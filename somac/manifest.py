@@ -429,7 +429,7 @@ class _Table:
             return section()
         hints = get_type_hints(section, include_extras=True)
         names = {key: name for name in section.kinds if (key := keys.get(name, name))}
-        self.warn_unknown({*names, *also})
+        self.reject_unknown({*names, *also})
         values = {name: self.get(key, hints[name]) for key, name in names.items()}
         return section(**{name: value for name, value in values.items() if value is not None})
 
@@ -445,23 +445,21 @@ class _Table:
         fix = f"write `{key} = …` under [{self.name}]"
         self.found.append(Diagnostic("E271", Severity.ERROR, message, self._span(None), fix=fix))
 
-    def warn(
+    def report(
         self, code: str, key: str | None, message: str, fix: str, hint: str | None = None
     ) -> None:
-        """Report a warning at a key, or at the table's header."""
+        """Report an error at a key, or at the table's header."""
         span = self._span(key)
-        self.found.append(
-            Diagnostic(code, Severity.WARNING, message, span, fix=fix, hint=hint, counted=False)
-        )
+        self.found.append(Diagnostic(code, Severity.ERROR, message, span, fix=fix, hint=hint))
 
-    def warn_unknown(self, known: Collection[str]) -> None:
-        """Warn about each key that is not `known`, and suggest a similar one."""
+    def reject_unknown(self, known: Collection[str]) -> None:
+        """Report each key that is not `known`, and suggest a similar one."""
         what, where = ("key", f" in [{self.name}]") if self.name else ("section", "")
         for key in (key for key in self.data if key not in known):
             near = get_close_matches(key, sorted(known), n=1)
             hint = f"did you mean '{near[0]}'?" if near else None
             fix = f"rename `{key}` to `{near[0]}`" if near else f"remove `{key}`{where}"
-            self.warn("W272", key, f"soma.toml: unknown {what} `{key}`{where}", fix, hint)
+            self.report("W272", key, f"soma.toml: unknown {what} `{key}`{where}", fix, hint)
 
     def _span(self, key: str | None) -> Span:
         if key is not None and not self.name:
@@ -470,10 +468,10 @@ class _Table:
 
 
 def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
-    root.warn_unknown((*_SECTIONS, "edition"))
+    root.reject_unknown((*_SECTIONS, "edition"))
     states_edition = _states_edition(root)
     auth, peers, storage = map(root.table, ("auth", "peers", "storage"))
-    storage.warn_unknown(("provider", "config", "overrides", "cache"))
+    storage.reject_unknown(("provider", "config", "overrides", "cache"))
     cache = storage.get("cache", Annotated[str, _CACHE])
     webhooks = root.table("webhooks").tables()
     providers = _providers(auth)
@@ -540,7 +538,7 @@ def _history(table: _Table) -> HistorySection:
         limit = f"at most {HISTORY_KEEP:,} transitions are kept for each entity"
         message = f"soma.toml: `keep` in [history] is {history.keep:,}, but {limit}"
         fix = f"write `keep = {HISTORY_KEEP}`, and store a longer audit trail in a slot"
-        table.warn("W273", "keep", message, fix)
+        table.report("W273", "keep", message, fix)
     return history
 
 
@@ -559,16 +557,16 @@ def _providers(auth: _Table) -> tuple[OidcSection, ...]:
     audience = "the name of this API, or false if the tokens have none"
     providers = tuple(_provider(table, OidcSection, audience=audience) for table in tables)
     for at, table in enumerate(tables):
-        _warn_of_shared_names(table, providers[at], providers[:at])
+        _reject_shared_names(table, providers[at], providers[:at])
     return providers
 
 
-def _warn_of_shared_names(
+def _reject_shared_names(
     table: _Table,
     provider: OidcSection | LoginSection,
     others: Iterable[OidcSection | LoginSection],
 ) -> None:
-    """Warn if the prefixes of two providers are equal, or if the runtime cannot keep them apart."""
+    """Report two providers whose prefixes are equal, or which the runtime cannot keep apart."""
     from somart.core.model.user_prefixes import is_reserved
 
     for other in others:
@@ -577,7 +575,7 @@ def _warn_of_shared_names(
         if overlap and not (_admits(provider, other) or _admits(other, provider)):
             message = f"soma.toml: two providers can both name users that begin with '{long}'"
             fix = "give each a `user_prefix` that ends in `:`, or name the other in `shared_with`"
-            table.warn("W409", None, message, fix)
+            table.report("W409", None, message, fix)
 
 
 def _admits(provider: OidcSection | LoginSection, other: OidcSection | LoginSection) -> bool:
@@ -603,7 +601,7 @@ def _logins(login: _Table, providers: tuple[OidcSection, ...]) -> dict[str, Logi
         if section.issuer not in (owner if isinstance(owner, tuple) else (owner,)):
             table.reject_at_header("user_prefix", _DISTINCT_USERS)
         else:
-            _warn_of_shared_names(table, section, [*providers, *sections.values()])
+            _reject_shared_names(table, section, [*providers, *sections.values()])
     return sections
 
 

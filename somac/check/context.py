@@ -9,7 +9,7 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
-from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.diagnostics import Diagnostic, Severity, severity_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
 from ..resolve.annotations.slot_properties import PropertyTable, property_table
@@ -26,7 +26,7 @@ class CheckContext(Frozen):
     program: Program
     manifest: Manifest
     warns: bool = True
-    """False if only errors are shown, so that a pass can skip costly warnings."""
+    """False if only errors are shown, so that a pass can skip costly advice."""
 
     @cached_property
     def resolution(self) -> Resolution:
@@ -111,18 +111,8 @@ def error(code: str, kind: str, message: str, node: n.Node, fix: str, **more: st
     return Diagnostic(code, Severity.ERROR, message, node.site, kind, fix=fix, **more)  # type: ignore[arg-type]
 
 
-def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
-    """Return a warning that is counted in the summary."""
-    return Diagnostic(code, Severity.WARNING, message, node.site, fix=fix)
-
-
-def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix: str) -> Diagnostic:
-    """Return the error `code`, or the warning with its number."""
-    if is_error:
-        return error(code, "other", message, node, fix)
-    return warning(f"W{code[1:]}", message, node, fix)
-
-
-def advice(code: str, message: str, node: n.Node, fix: str, hint: str | None = None) -> Diagnostic:
-    """Return advice (codes `A…`), which is not counted in the summary."""
-    return Diagnostic(code, Severity.WARNING, message, node.site, fix=fix, hint=hint, counted=False)
+def diagnose(
+    code: str, message: str, node: n.Node, fix: str, hint: str | None = None
+) -> Diagnostic:
+    """Return an error located at `node`, or a warning if the code is one of the `ADVICE`."""
+    return Diagnostic(code, severity_of(code), message, node.site, fix=fix, hint=hint)

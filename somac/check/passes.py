@@ -25,7 +25,7 @@ from .effects.each_loops import check_steps
 from .effects.jobs import advise_later, advise_progress, check_job_timeouts, check_later
 from .effects.nontransactional_effects import check_idempotency, check_irrevocable
 from .effects.schedules import check_times
-from .effects.workflows import as_released, check_workflows, worded_in_steps
+from .effects.workflows import check_workflows, worded_in_steps
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
 from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
@@ -43,7 +43,6 @@ from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations
 from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
-from .severity import graded
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
@@ -84,8 +83,8 @@ def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def check_read_policies(context: CheckContext) -> Iterator[Diagnostic]:
-    """Warn of what the policies hide from checks and loops. Those analyses take long to import."""
-    if context.warns and policies_of(context.program):
+    """Report what the policies hide from checks and loops. Those analyses take long to import."""
+    if policies_of(context.program):
         from .contracts.hidden_rows import check_hidden_rows
 
         yield from check_hidden_rows(context)
@@ -186,36 +185,23 @@ class Checker:
 
     def early_diagnostics(self) -> tuple[Diagnostic, ...]:
         """Return the diagnostics without those of the slow phase."""
-        return self._as_released(is_complete=False)
+        return self._collect(is_complete=False)
 
     def diagnostics(self) -> tuple[Diagnostic, ...]:
         """Return all diagnostics. The passes that `early_diagnostics` has run are not repeated."""
-        return self._as_released(is_complete=True)
-
-    def _as_released(self, is_complete: bool) -> tuple[Diagnostic, ...]:
-        program, manifest = self._context.program, self._context.manifest
-
-        def check_version(version: Program) -> tuple[Diagnostic, ...]:
-            checker = (
-                self if version is program else Checker(version, manifest, self._context.warns)
-            )
-            return checker._collect(is_complete)
-
-        return as_released(program, check_version)
+        return self._collect(is_complete=True)
 
     def _collect(self, is_complete: bool) -> tuple[Diagnostic, ...]:
         context, program = self._context, self._context.program
         if self._from_passes is None:
             self._from_passes = list(_run_passes(context))
         reported = list(self._from_passes)
+        lost = []
         if is_complete:
             reported.extend(check_queries(context))
-        lost = []
-        if is_complete and context.warns:
             lost = without_listed_names(context, lost_types(program))
         reported = without_consequences(with_type_errors(reported, context, lost), context)
-        reported = [graded(d) for d in reported]
-        traps = (graded(d) for d in unreported_traps(reported, context))
+        traps = unreported_traps(reported, context)
         in_steps = worded_in_steps(program, (*reported, *traps))
         worded = (
             without_tenant_handlers(program, with_written_names(program, d)) for d in in_steps

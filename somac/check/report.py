@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 
 from ..frontend.diagnostic_renderer import render
@@ -17,8 +16,6 @@ _UNREADABLE_MANIFEST = "E270"
 
 def line(diagnostic: Diagnostic) -> str:
     """Format a diagnostic for the text report: `warning: …`, `note: …` or `error: …`."""
-    if diagnostic.has_own_label:
-        return diagnostic.message
     return f"{diagnostic.severity.value}: {diagnostic.message}"
 
 
@@ -26,13 +23,11 @@ def full_report(diagnostics: Sequence[Diagnostic], footer: str = "", colour: boo
     """Return each diagnostic with its source excerpt, `footer`, and the number of each severity."""
     lines = []
     for d in _errors_last(diagnostics):
-        is_plain = d.severity is Severity.NOTE and not d.code.startswith("A")
-        if is_plain or d.has_own_label:
+        if d.severity is Severity.NOTE:
             lines += [line(d), *d.notes]
         else:
             lines.append(render(d, colour=colour))
-    counted = [replace(d, counted=d.severity is Severity.WARNING) for d in diagnostics]
-    return "\n".join([*lines, footer + _summary_line(counted), ""])
+    return "\n".join([*lines, footer + _summary_line(diagnostics), ""])
 
 
 def _errors_last(diagnostics: Sequence[Diagnostic]) -> list[Diagnostic]:
@@ -41,7 +36,8 @@ def _errors_last(diagnostics: Sequence[Diagnostic]) -> list[Diagnostic]:
 
 def _summary_line(diagnostics: Sequence[Diagnostic]) -> str:
     others = [d for d in diagnostics if d.severity is not Severity.ERROR]
-    errors, warnings = len(diagnostics) - len(others), sum(d.counted for d in others)
+    errors = len(diagnostics) - len(others)
+    warnings = sum(d.severity is Severity.WARNING for d in others)
     if errors:
         return f"✗ {errors} error(s), {warnings} warning(s)."
     if warnings:

@@ -21,11 +21,32 @@ class Severity(Enum):
     NOTE = "note"
 
 
+ADVICE = frozenset(
+    {
+        # Cost
+        *("A166", "A470", "W299", "W420", "W421", "W423", "W424", "W425"),
+        # Style
+        *("A304", "A343", "A438", "A464", "A466", "A483", "A485", "A486", "A508", "A509"),
+        *("W035", "W036", "W038", "W122", "W125", "W141", "W432", "W434", "W445", "W447"),
+        # Failures that are visible when they happen
+        *("A330", "A334", "A350", "A352"),
+        # The reports of `soma verify`
+        *("W282", "W283", "W286"),
+    }
+)
+"""The codes of the warnings. Whatever can give a wrong result, lose data or leak is an error."""
+
+
+def severity_of(code: str) -> Severity:
+    """Return the severity of a code that is not a note's."""
+    return Severity.WARNING if code in ADVICE else Severity.ERROR
+
+
 class Diagnostic(Frozen):
     """An error, warning or note about a program.
 
     `kind` is the category in JSON output (`missing_handler`, `other`, …). `counted` is False for
-    notes that the summary count omits. `hint` is the short "did you mean" line under the caret,
+    what `soma verify --strict` accepts. `hint` is the short "did you mean" line under the caret,
     `fix` is a suggestion that describes the edit, and `notes` are additional lines.
     """
 
@@ -40,7 +61,6 @@ class Diagnostic(Frozen):
     counted: bool = True
     foreign: bool = False  # it explains an idiom of another language
     edits: tuple[Edit, ...] = ()  # what `soma fix` changes in the file
-    has_own_label: bool = False  # its message begins with a mark that replaces the severity
     unknown_name: str = ""
     suggestion: str | None = None  # the known name that an editor offers in its place
 

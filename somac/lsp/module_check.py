@@ -21,7 +21,7 @@ from ..manifest import load_manifest
 from ..resolve.annotations.claims import CLAIMS
 from ..typecheck.findings import ABSENT, FIELD, MISMATCH
 
-_UNKNOWN_NAMES = frozenset({"E184", "E201", "E202", "E204", "E208", "A302", "A313", "A449"})
+_UNKNOWN_NAMES = frozenset({"E184", "E201", "E202", "E204", "E208", "A302", "A449"})
 _WRONG_USES = frozenset({"E181", "E186", "E203", "E205", "E206", "E210", FIELD, MISMATCH, ABSENT})
 _WORD = re.compile(r"\w+")
 _DECLARED_NAME = re.compile(r"\b(?:on|workflow|type)\s+(\w+)")

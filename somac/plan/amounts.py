@@ -135,15 +135,9 @@ def capacity_of(found: FoundSlot) -> int | None:
 
 
 class Amounts:
-    """The amounts in one call of an instance. A helper has those of its `arguments`.
+    """The amounts in one call of an instance. A helper has those of its `arguments`."""
 
-    If it `is_lenient`, it trusts every constraint and count (see `ProgramCosts`).
-    """
-
-    def __init__(
-        self, code: Code, instance: Instance, arguments: Mapping[Var, Amount], is_lenient: bool
-    ) -> None:
-        self._is_lenient = is_lenient
+    def __init__(self, code: Code, instance: Instance, arguments: Mapping[Var, Amount]) -> None:
         self._code, self._body, self._arguments = code, instance.body, arguments
         self._scopes = code.resolution.scopes(instance.body)
         self.known: dict[int, Amount] = {}
@@ -188,7 +182,7 @@ class Amounts:
         ref = None
         if isinstance(node, n.Field) and self._code.types.of(node.target).kind == "Record":
             ref = self._code.types.of(node).ref
-            if ref and ref.constraints and not (self._is_lenient or self._is_validated(node)):
+            if ref and ref.constraints and not self._is_validated(node):
                 return amount
         elif name := setting_read(node):
             ref = self._code.program.settings[name].field.type
@@ -229,7 +223,7 @@ class Amounts:
     def may_be_omitted(self, end: n.Node) -> bool:
         """Return whether the end of a `slice` may be `()`, which selects all the rest."""
         static = self._code.types.of(end)
-        return not self._is_lenient and bool(static.absence or static.kind == "Unit")
+        return bool(static.absence or static.kind == "Unit")
 
     def _derived(self, node: n.Node) -> Amount | None:
         match node:
@@ -259,7 +253,7 @@ class Amounts:
         if name in ("take", "bottom", "slice") and len(args) == 2 + (name == "slice"):
             size, count = self.of(args[0]).size, self.of(args[-1])
             is_limit = count.is_natural and not (name == "slice" and self.may_be_omitted(args[-1]))
-            return _list(_smallest([size, count.most]) if is_limit or self._is_lenient else size)
+            return _list(_smallest([size, count.most]) if is_limit else size)
         if items_of(name, len(args)) in (Items.SOME, Items.EACH):
             return _list(self.of(args[0]).size)
         if name in ("len", "count"):

@@ -76,23 +76,17 @@ def _unbounded(
 
 def _hidden_work(growth: Growth, text: str, node: n.Node, warns: bool = False) -> Cost:
     """Return the cost of work that grows although the handler's queries return few rows."""
-    return Cost(causes=(Cause(growth, text, node.span, warns, compiles=True),))
+    return Cost(causes=(Cause(growth, text, node.span, warns, is_hidden=True),))
 
 
 class ProgramCosts:
     """The costs of a program's bodies. `properties` gives those of a slot, also implied ones.
 
-    If it `is_lenient`, it trusts counts and constraints that nothing has validated. Releases did,
-    so that decides whether a false `[bounded]` still compiles, but never a verdict.
-
     With `warnings_only`, it skips the combinations of optional conditions that cannot add a cause
     that warns. The bounds and the other causes are then incomplete.
     """
 
-    def __init__(
-        self, plans: ProgramPlans, is_lenient: bool = False, warnings_only: bool = False
-    ) -> None:
-        self.is_lenient = is_lenient
+    def __init__(self, plans: ProgramPlans, warnings_only: bool = False) -> None:
         self.warnings_only = warnings_only
         self.plans, self.code = plans, plans.code
         self.calls: dict[Instance, _CallCost] = {}
@@ -110,7 +104,7 @@ class ProgramCosts:
         instance, rights = self.plans.pipelines.of(body), rights_of(self.plans.program)
         cost = self.of_call(instance, ())[0] if rights.is_restricted(body) else _FREE
         if rights.is_restricted(body) and rights.kept_slots(body):
-            of_job = ProgramCosts(self.plans, self.is_lenient, self.warnings_only)
+            of_job = ProgramCosts(self.plans, self.warnings_only)
             of_job.kept = rights.kept_slots(body)
             cost |= of_job.of_call(instance, ())[0]
         if rights.may_be_system(body):
@@ -131,7 +125,7 @@ class ProgramCosts:
         if not sent:
             return _FREE
         text, advice = "grows with the size of the files that it sends", "send `file_info(file)`"
-        return Cost(causes=(Cause(Growth.KEY, text, sent[0].span, compiles=True, advice=advice),))
+        return Cost(causes=(Cause(Growth.KEY, text, sent[0].span, is_hidden=True, advice=advice),))
 
     def _chosen_limits(self, body: Body, rows: Bound) -> Cost:
         if body.handler is None or self.plans.is_helper(body) or not rows.chosen:
@@ -192,7 +186,7 @@ class ProgramCosts:
         """The costs of code that runs as the system, as policies and rules do."""
         if not self.is_restricted:
             return self
-        costs = ProgramCosts(self.plans, self.is_lenient, self.warnings_only)
+        costs = ProgramCosts(self.plans, self.warnings_only)
         costs.is_restricted = False
         return costs
 
@@ -235,7 +229,7 @@ class _CallCost:
         self._scopes = costs.code.resolution.scopes(instance.body)
         self._batching = batched_reads(costs.code.program)
         given = zip(self._scopes.function.variables[: len(self._body.params)], args, strict=False)
-        self.amounts = Amounts(costs.code, instance, dict(given), costs.is_lenient)
+        self.amounts = Amounts(costs.code, instance, dict(given))
         self._prefetched: list[Bound] = []  # the lookups that each enclosing loop batches
         self._known: dict[int, Cost] = {}
 
@@ -615,7 +609,6 @@ class _QueryCost:
             return _FREE
         selection = selection_text(self._case, self._route.accesses)
         text = f"grows with {ENTRIES} of {self._slot[1].name}{selection}"
-        # Releases accepted `[bounded]` for a count, but not under a policy.
         cost = _unbounded if self._case.is_restricted else _hidden_work
         return cost(Growth.KEY, text, self._read)
 

@@ -25,7 +25,7 @@ class Cause(NamedTuple):
     """A read that has no bound. If its growth is BOUNDED, `text` is what the bound assumes.
 
     It `warns` if it scans a persistent slot, and no handler on the way to it has `[scan]`.
-    One that `compiles` refutes `[bounded]` without stopping a build, since releases accepted it.
+    It `is_hidden` if the work grows although the handler's queries return few rows.
     `advice` is the change that would remove it, if the query suggests one.
     """
 
@@ -33,7 +33,7 @@ class Cause(NamedTuple):
     text: str
     span: Span
     warns: bool = False
-    compiles: bool = False
+    is_hidden: bool = False
     advice: str = ""
 
     def __str__(self) -> str:

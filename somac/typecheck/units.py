@@ -10,7 +10,7 @@ the values say nothing, a name such as `trial_days` does. Units only lead to dia
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from enum import Enum
 from functools import cached_property
@@ -50,8 +50,6 @@ PERIODS = {1000: "seconds", 60_000: "minutes", 3_600_000: "hours", 86_400_000: "
 IN_SECONDS = (60, 3600, 86_400, 604_800)
 """A minute, an hour, a day and a week, as other languages count them."""
 
-FAR = 4
-"""The `distance` of a unit that released versions did not know, and that can cause no error."""
 _MAX_DEPTH = 40
 """How many operators, variables and calls a unit is followed through."""
 
@@ -69,17 +67,13 @@ class Quantity(NamedTuple):
 
     `amount` is the value of a constant, or the product of the constant factors. `period` is what a
     count counts, and "days" for the difference of two Dates. A time `is_measured` if it is such a
-    difference. `distance` counts the fields, slots and calls between a time and its origin.
+    difference.
     """
 
     unit: Unit
     amount: float = 1
     period: str = ""
     is_measured: bool = False
-    distance: int = 0
-
-    def moved(self, steps: int) -> Quantity:
-        return self._replace(distance=self.distance + steps)
 
     def __str__(self) -> str:
         if self.unit is Unit.NUMBER:
@@ -98,7 +92,7 @@ def named_quantity(name: str) -> Quantity | None:
     """Return the unit that a name such as `trial_days` or `timeoutMs` states."""
     words = [word.lower() for word in _WORD.findall(name)]
     if {"ms", "millis", "milliseconds"}.intersection(words):
-        return Quantity(Unit.RATIO if "per" in words else Unit.MILLISECONDS, distance=FAR)
+        return Quantity(Unit.RATIO if "per" in words else Unit.MILLISECONDS)
     if SECONDS_BY_CONVENTION.fullmatch(name):
         return Quantity(Unit.COUNT, period="seconds")
     periods = [word for word in words if word in _COUNTED]
@@ -125,7 +119,6 @@ class _Write(NamedTuple):
 
     body: Body
     value: n.Node
-    distance: int = 1
     fields: frozenset[str] = frozenset()
 
 
@@ -154,7 +147,7 @@ class Units:
 
     def of_default(self, body: Body, declaration: n.Param) -> Quantity | None:
         """Return the unit of the default of a parameter, a field or a setting."""
-        return _far(self.of(body, declaration.default)) if declaration.default else None
+        return self.of(body, declaration.default) if declaration.default else None
 
     def _once(self, key: Hashable, infer_unit: Callable[[], Quantity | None]) -> Quantity | None:
         if key not in self._known and self._depth < _MAX_DEPTH:
@@ -175,14 +168,13 @@ class Units:
             case n.Field():
                 return self._field(body, node)
             case n.Method(target, "get" | n.INDEX) if slot := self._resolution.slot(body, target):
-                stored = self._shared(id(slot[1]), self._writes[id(slot[1])])
-                return stored if node.name == "get" else _far(stored)
+                return self._shared(id(slot[1]), self._writes[id(slot[1])])
             case n.Binary("??", value, default):
                 given = self.of(body, value)
-                return given.moved(1) if given else self._any_of(body, [default])
+                return given or self._any_of(body, [default])
             case n.Binary(_, end, _) if self._types.time_function(node) == "time_between":
                 period = "days" if self._types.of(end).format == "Date" else ""
-                return Quantity(Unit.DURATION, period=period, is_measured=True, distance=FAR)
+                return Quantity(Unit.DURATION, period=period, is_measured=True)
             case n.Binary(op, left, right):
                 return self._arithmetic(body, op, left, right)
             case n.Call():
@@ -190,7 +182,7 @@ class Units:
             case n.Block((*_, last)) | n.ExprStmt(last) | n.Return(last):
                 return self.of(body, last)
             case n.Unary("-", operand) | n.Lambda(_, operand):
-                return _far(self.of(body, operand))
+                return self.of(body, operand)
             case n.If(_, then, otherwise) if otherwise:
                 return self._any_of(body, [then, otherwise])
             case n.Match(subject, arms):
@@ -198,7 +190,7 @@ class Units:
         return None
 
     def _any_of(self, body: Body, values: Iterable[n.Node]) -> Quantity | None:
-        return _far(_agreed([self.of(body, value) for value in values]))
+        return _agreed([self.of(body, value) for value in values])
 
     def _arithmetic(self, body: Body, op: str, left: n.Expr, right: n.Expr) -> Quantity | None:
         first, second = self.of(body, left), self.of(body, right)
@@ -206,10 +198,10 @@ class Units:
             is_scaled = isinstance(left, n.Float) or isinstance(right, n.Float)
             return None if is_scaled else _product(first, second)
         if op == "/":
-            return _far(_quotient(first, second))
+            return _quotient(first, second)
         if op == "%":
             is_time = first and first.unit in IN_MILLISECONDS
-            return _far(first._replace(unit=Unit.DURATION)) if first and is_time else None
+            return first._replace(unit=Unit.DURATION) if first and is_time else None
         return _sum(op, first, second) if op in ("+", "-") else None
 
     def _call(self, body: Body, call: n.Call) -> Quantity | None:
@@ -228,14 +220,14 @@ class Units:
                 return self._arithmetic(body, "/", dividend, divisor)
             case name, args if name in SELECTORS:
                 known = filter(None, (self.of(body, argument) for argument in args))
-                return _far(_agreed([given for given in known if given.unit is not Unit.NUMBER]))
+                return _agreed([given for given in known if given.unit is not Unit.NUMBER])
             case ("sum_by" | "avg_by", (_, n.Lambda(_, value))) | (
                 "sum",
                 (n.Call("map", (_, n.Lambda(_, value))),),
             ):
-                return _far(self.of(body, value))
+                return self.of(body, value)
             case name, (value, *_) if name in _KEEP_UNIT:
-                return _far(self.of(body, value))
+                return self.of(body, value)
             case SETTING.name, (n.Str(name), *_) if name in self._program.settings:
                 return self.of_default(body, self._program.settings[name].field)
         return None
@@ -260,11 +252,8 @@ class Units:
         start = _agreed(values)
         if added and start and start.unit is Unit.NUMBER:  # a total or a counter
             total = _agreed(added)
-            return _far(total) if total and total.unit is not Unit.NUMBER else None
-        if None in values:
-            return None
-        names = Counter(other.name for other in scopes.all_variables)
-        return start if names[var.name] == 1 and len(set(values)) == 1 else _far(start)
+            return total if total and total.unit is not Unit.NUMBER else None
+        return None if None in values else start
 
     def _assignments(self, body: Body) -> dict[Var | None, list[n.Let | n.Assign]]:
         scopes = self._resolution.scopes(body)
@@ -280,18 +269,17 @@ class Units:
             return
         position = body.params.index(name)
         for edge in self._graph.callers(body):
-            distance = 1 if edge.kind == "call" else FAR
-            yield from (_Write(edge.caller, arg, distance) for arg in edge.args[position:][:1])
+            yield from (_Write(edge.caller, arg) for arg in edge.args[position:][:1])
         yield from self._writes[id(body.root), position]
         if default := body.handler.params[position].default:
-            yield _Write(body, default, FAR)
+            yield _Write(body, default)
 
     def _results(self, callee: Body) -> Iterator[_Write]:
         last = callee.block.statements[-1:]
         yield from (_Write(callee, statement) for statement in last)
         for node in self._resolution.nodes(callee):
             if type(node) is n.Return and node is not last[0]:
-                yield _Write(callee, node, FAR)
+                yield _Write(callee, node)
 
     def _field(self, body: Body, read: n.Field) -> Quantity | None:
         declarations, owner = self._types.declarations, self._types.of(read.target)
@@ -305,8 +293,7 @@ class Units:
         if key not in self._known:
             writes = self._writes[read.name]
             own = [write for write in writes if not fields or write.fields <= fields]
-            stored = self._shared(key, [*own, *(_Write(body, d, FAR) for d in defaults)])
-            self._known[key] = stored if len(own) == len(writes) else _far(stored)
+            self._known[key] = self._shared(key, [*own, *(_Write(body, d) for d in defaults)])
         return self._known[key]
 
     def _shared(self, key: Hashable, writes: Iterable[_Write]) -> Quantity | None:
@@ -316,7 +303,7 @@ class Units:
             for write in writes:
                 given = self.of(write.body, write.value)
                 if given and not (write.body.is_test and given.unit not in TIMES):
-                    yield given.moved(write.distance)
+                    yield given
 
         return self._once(key, lambda: _agreed(list(values())))
 
@@ -338,12 +325,8 @@ class Units:
         for job in job_calls(self._program):
             for position, argument in enumerate(job.node.args):
                 if job.callee:
-                    writes[id(job.callee.root), position].append(_Write(job.caller, argument, FAR))
+                    writes[id(job.callee.root), position].append(_Write(job.caller, argument))
         return writes
-
-
-def _far(given: Quantity | None) -> Quantity | None:
-    return given and given.moved(FAR)
 
 
 def _with_name(node: n.Node, given: Quantity | None) -> Quantity | None:
@@ -366,7 +349,7 @@ def _agreed(values: Sequence[Quantity | None]) -> Quantity | None:
     if len({given.unit for given in times}) > 1:
         return None
     if times and (times[0].unit is not Unit.DURATION or len(times) == len(known)):
-        return min(times, key=lambda given: given.distance)
+        return times[0]
     # A plain number among durations is the mistake that its use should report.
     plain = [given for given in known if given.unit not in TIMES]
     if times:
@@ -388,7 +371,7 @@ def _sum(op: str, left: Quantity | None, right: Quantity | None) -> Quantity | N
     if Unit.SECONDS in units and len(units) > 1:
         return None
     base = max(times, key=lambda given: given.is_measured)
-    base = base._replace(amount=1, distance=max(given.distance for given in times))
+    base = base._replace(amount=1)
     if Unit.SECONDS in units or (units == {Unit.DURATION} and len(times) == 2):
         return base
     if Unit.INSTANT not in units:
@@ -419,7 +402,7 @@ def _product(left: Quantity | None, right: Quantity | None) -> Quantity | None:
     if Unit.COUNT not in units:
         return Quantity(Unit.MULTIPLE, amount)
     if amount % 1000 == 0:
-        return Quantity(Unit.MILLISECONDS, distance=FAR)
+        return Quantity(Unit.MILLISECONDS)
     return known[units.index(Unit.COUNT)]._replace(amount=amount)
 
 

@@ -24,7 +24,7 @@ from ...resolve.code.effects import Operation, effects_of
 from ...resolve.code.jobs import JobCall, is_unique
 from ...resolve.web.event_offers import socket_handler
 from ...resolve.web.progress_streams import stream_calls
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 
 _SENT = EVENTS | Effect.WRITE_STREAM
 _PLAIN = (n.Name, n.Field, n.Int, n.Str, n.Hole, n.ListLit)
@@ -110,11 +110,11 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _missing(node: n.Node, message: str, proposal: str) -> Diagnostic:
     if not proposal:
-        return warning("W257", message, node, "add `[row slot[key]]`, `[caller]` or `[public]`")
+        return diagnose("W257", message, node, "add `[row slot[key]]`, `[caller]` or `[public]`")
     options = node.options if isinstance(node, n.Later) else channel_options(node)
     at = (options[-1] if options else node).span.end
     edit = Edit(at, at, f", {proposal}" if options else f" [{proposal}]")
-    return replace(warning("W257", message, node, f"add `[{proposal}]`"), edits=(edit,))
+    return replace(diagnose("W257", message, node, f"add `[{proposal}]`"), edits=(edit,))
 
 
 def _default(context: CheckContext, body: Body) -> str:

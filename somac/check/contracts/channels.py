@@ -12,7 +12,7 @@ from ...resolve.access.policies import policies_of
 from ...resolve.access.protected_flow import EVENTS, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.web.event_offers import Parts, socket_events, socket_handler
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _ALL: Parts = ()
 """Stands for the channels of `sse()`."""
@@ -31,13 +31,13 @@ def check_channels(context: CheckContext) -> Iterator[Diagnostic]:
                 'send it to the channels of its readers, as in `[to "inbox:{user}"]`, and name'
                 " them in `sse(…)`; if most listeners may see it, name the shared channel with `to`"
             )
-            yield warning("W299", message, event.node, fix)
+            yield diagnose("W299", message, event.node, fix)
     channels = {channel for event in events for channel in event.channels}
     for name, node in streams.items():
         is_event_name = len(name) == 1 and any(name in event.names for event in events)
         if is_event_name and not any(may_be_equal(name, channel) for channel in channels):
             message = f"this stream receives no '{name[0]}' events, which go to other channels"
-            yield warning("W298", message, node, "name the channel that their `to` has")
+            yield diagnose("W298", message, node, "name the channel that their `to` has")
 
 
 def _streams(context: CheckContext) -> Iterator[tuple[Parts, n.Node]]:

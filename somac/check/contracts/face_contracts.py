@@ -9,7 +9,7 @@ from ...frontend.declarations.migrations import GENERATED
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import params_text, type_text
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 from ..names.duplicate_declarations import signatures
 
 
@@ -55,7 +55,7 @@ def _missing(cell: n.Cell, declared: n.Signature) -> Diagnostic:
 
 
 def _unhandled_await(cell: n.Cell, declared: n.Signature) -> Diagnostic:
-    return warning(
+    return diagnose(
         "W122",
         f"cell '{cell.name}' declares await '{declared.name}' but has no handler for it"
         " (will it be delivered via bus?)",
@@ -89,7 +89,7 @@ def _unhandled_signals(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
     for cell in cells:
         for signal in signatures(cell, "signal"):
             if signal.name not in received:
-                yield warning(
+                yield diagnose(
                     "W133",
                     f"signal '{signal.name}' emitted by '{cell.name}' has no handler"
                     " (signal will be lost)",

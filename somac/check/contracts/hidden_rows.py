@@ -16,7 +16,7 @@ from ...resolve.access.policies import BYPASS, PER_USER, restricting
 from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 
 def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
@@ -36,7 +36,7 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
         else:
             message = f"handler '{name}' passes this check of '{slot}' whenever {hides} the row"
             fix = f"let callers read the rows about them, or check in a helper with `[{BYPASS}]`"
-        yield warning("W129", message, node, fix)
+        yield diagnose("W129", message, node, fix)
 
 
 def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
@@ -53,7 +53,7 @@ def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
             f"reject such callers first with `require`, read the rows in a helper with"
             f" `[{BYPASS}]`, or add `{PER_USER}` to the handler if only the caller's rows are meant"
         )
-        yield warning("W134", message, loop, fix)
+        yield diagnose("W134", message, loop, fix)
 
 
 def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
@@ -77,7 +77,7 @@ def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
                     " if its user has lost access meanwhile"
                 )
                 fix = f"pass the value as an argument, or read it in a helper with `[{BYPASS}]`"
-                yield warning("W129", message, read.node, fix)
+                yield diagnose("W129", message, read.node, fix)
 
 
 def _may_miss(context: CheckContext, read: Operation, kept: tuple[n.Slot, ...]) -> bool:

@@ -22,7 +22,7 @@ from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_use
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.routes import is_published
-from ..context import CheckContext, advice, warning
+from ..context import CheckContext, diagnose
 from .tenants import property_edit, unmarked_slots
 
 _POLICY_HEAD = re.compile(r'policy\s*"(?:[^"\\]|\\.)*"(\s*\[[\w\s,]*\w)?')
@@ -38,8 +38,7 @@ def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
             for key in (key for key in foreign_keys(cell) if key.on_delete):
                 yield from _stricter_policies(context, key, policies)
         yield from _untyped_claims(context, policies)
-        if context.warns:
-            yield from _ignored_callers(context.program)
+        yield from _ignored_callers(context.program)
 
 
 def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
@@ -56,7 +55,7 @@ def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
                 f"'{PER_USER}' has no effect on handler '{body.name}', which checks no query that"
                 " a policy narrows"
             )
-            yield advice("A107", message, body.handler, f"remove `{PER_USER}`")
+            yield diagnose("A107", message, body.handler, f"remove `{PER_USER}`")
 
 
 def _open_slots(
@@ -69,7 +68,7 @@ def _open_slots(
             message = f"slot '{slot.name}' has no policy, so only its handlers protect it"
             fix = f'add `policy "…" for row in {slot.name} {{ … }}`, or declare it `[{PUBLIC}]`'
             edits = (property_edit(slot, PUBLIC),)
-            yield replace(warning("W123", message, slot, fix), edits=edits)
+            yield replace(diagnose("W123", message, slot, fix), edits=edits)
 
 
 def _ignored_callers(program: Program) -> Iterator[Diagnostic]:
@@ -79,7 +78,7 @@ def _ignored_callers(program: Program) -> Iterator[Diagnostic]:
             " sees all rows, so that test is the same for every user"
         )
         fix = f"test `caller.user` there, or add `{ANY_CALLER}` to the policy's annotations"
-        yield warning("W128", message, policy.node, fix)
+        yield diagnose("W128", message, policy.node, fix)
 
 
 # --- cascades -------------------------------------------------------------------------------------
@@ -106,7 +105,9 @@ def _stricter_policies(
                 "the slot's `tenant(…)`" if policy.node.of_tenant else "the policy's annotations"
             )
             fix = f"remove `{key.on_delete}`, or add `{EXCEPT_CASCADE}` to {marks}"
-            yield replace(warning("W124", message, policy.node, fix), edits=_exemption(policy.node))
+            yield replace(
+                diagnose("W124", message, policy.node, fix), edits=_exemption(policy.node)
+            )
 
 
 def _exemption(policy: n.Policy) -> tuple[Edit, ...]:
@@ -196,4 +197,4 @@ def _untyped_claims(context: CheckContext, policies: list[RowPolicy]) -> Iterato
             f"{reader} reads claims that have no declared type: one with a wrong"
             " name or type denies every row"
         )
-        yield warning("W125", message, first, f"declare `cell type Claims {{ {fields} }}`")
+        yield diagnose("W125", message, first, f"declare `cell type Claims {{ {fields} }}`")

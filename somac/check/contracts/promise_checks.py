@@ -11,7 +11,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import handlers_of, sections, slots_of
 from ...resolve.annotations.access_control import access_of
 from ...resolve.annotations.slot_annotations import written_annotations
-from ..context import CheckContext, advice, error, warning
+from ..context import CheckContext, diagnose, error
 from ..names.duplicate_declarations import signatures
 
 
@@ -54,7 +54,7 @@ def check_promises(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
             if not isinstance(promise, n.Promise):
                 continue
             if promise.text and isinstance(promise.value, n.Str):
-                yield warning(
+                yield diagnose(
                     "W141",
                     f"promise on '{cell.name}' is descriptive only, not machine-verifiable:"
                     f' "{promise.value.value}"',
@@ -66,7 +66,7 @@ def check_promises(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
                 yield from _structural(cell, promise, promise.value.name)
             elif _names(promise.value) & STRUCTURAL.keys():
                 message = f"promise on '{cell.name}' is an expression, so it is not checked"
-                yield advice("A142", message, promise, "write a `promise` for each name")
+                yield diagnose("A142", message, promise, "write a `promise` for each name")
 
 
 def _structural(cell: n.Cell, promise: n.Promise, name: str) -> Iterator[Diagnostic]:
@@ -91,7 +91,7 @@ def _unknown(name: str, what: str, known: Iterable[str], node: n.Node) -> Diagno
         fix = f"write `{near}`"
         return error("E142", "promise_violation", message, node, fix).about(name, near)
     message = f"{what} is not a structural promise, so it is not checked"
-    return advice("A142", message, node, f"write one of {', '.join(sorted(known))}")
+    return diagnose("A142", message, node, f"write one of {', '.join(sorted(known))}")
 
 
 def _names(value: n.Node) -> set[str]:

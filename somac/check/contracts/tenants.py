@@ -25,7 +25,7 @@ from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import job_calls
 from ...resolve.data_flow.fresh_keys import inserting_handlers
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _ROLE_KINDS = ("Variant", "String", "Bool", "Unit", "Any", "Never")
 
@@ -111,7 +111,7 @@ def _orphaned_slots(program: Program, tenant: Tenant) -> Iterator[Diagnostic]:
                 f"add `references({path} -> {tenant.slot.name}, cascade)`, or create tenants"
                 " under keys from `next_id()` or `uuid()`"
             )
-            yield warning("W135", message, slot, fix)
+            yield diagnose("W135", message, slot, fix)
 
 
 def _lasting_slots(program: Program, tenant: Tenant) -> Iterator[tuple[n.Slot, str]]:
@@ -138,7 +138,7 @@ def _unerased_slots(context: CheckContext, tenant: Tenant) -> Iterator[Diagnosti
                 " before their tenant, in batches if they are many"
             )
             # No edit: only the author can decide that data is to be deleted.
-            yield warning("W136", message, slot, fix)
+            yield diagnose("W136", message, slot, fix)
 
 
 def _surrounding_code(context: CheckContext, bodies: list[Body]) -> list[Body]:
@@ -195,10 +195,10 @@ def _unmarked_slot(cell: n.Cell, slot: n.Slot, path: str) -> Diagnostic:
     message = f"slot '{slot.name}' has a tenant in `{path}`, but nothing keeps its rows within it"
     accept = f"or add `{NO_TENANT}` if its rows belong to no tenant"
     if is_public_slot(slot):
-        return warning("W127", message, slot, f"replace `public` by `tenant({path})`, {accept}")
+        return diagnose("W127", message, slot, f"replace `public` by `tenant({path})`, {accept}")
     # Its policies may admit outsiders on purpose, which an automatic fix must not end.
     args = f"{path}, {CUSTOM_POLICIES}" if is_protected(cell, slot.name) else path
-    reported = warning("W127", message, slot, f"add `tenant({args})`, {accept}")
+    reported = diagnose("W127", message, slot, f"add `tenant({args})`, {accept}")
     return replace(reported, edits=(property_edit(slot, f"tenant({args})"),))
 
 

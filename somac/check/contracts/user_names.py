@@ -12,7 +12,7 @@ from ...manifest import ProviderSection
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body, handler_body
 from ...resolve.code.call_syntax import literal_string
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 from .password_paths import PASSWORD_BUILTINS, may_skip_password
 
 _NAMING = ("sign_in", "issue_token")
@@ -36,7 +36,7 @@ def check_user_names(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             how = "" if isinstance(node, n.Handler) else " with `sign_in` or `issue_token`"
             message = f"'{entry.name}' can give a caller the name of a user of {title}{how}"
-            yield warning("W409", message, node, _fix(entry.name, title, has_prefix))
+            yield diagnose("W409", message, node, _fix(entry.name, title, has_prefix))
 
 
 def _fix(handler: str, title: str, has_prefix: bool) -> str:

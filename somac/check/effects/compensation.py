@@ -16,7 +16,7 @@ from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.jobs import is_outside
 from ...resolve.data_flow.rule_reads import rule_reads
 from ...workflows.control_flow import Code, free_names, has_boundary, steps_in
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 
 def check_compensation(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
@@ -44,7 +44,7 @@ def _uncovered_outcomes(
         if is_undone and not is_handled and spec.handlers["call"] in outside:
             message = f"if step '{step.name}' fails after taking effect, its `undo` does not run"
             fix = "add `else error { … }` and test `error.outcome_unknown`, or undo by id above it"
-            yield advice("A268", message, step.value, fix)
+            yield diagnose("A268", message, step.value, fix)
 
 
 def _changes(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, n.Slot | None]]:
@@ -72,7 +72,7 @@ def _undone_twice(context: CheckContext, bodies: list[Body], undo: n.Undo) -> It
                     f"a rejection rolls this back but keeps the new '{min(assigned)}',"
                     " so `undo` may revert it a second time"
                 )
-                yield advice("A487", message, node, "move it to a handler that a step calls")
+                yield diagnose("A487", message, node, "move it to a handler that a step calls")
 
 
 def _failures_above_undo(block: n.Block, undos: list[n.Undo]) -> Iterator[Diagnostic]:
@@ -83,7 +83,7 @@ def _failures_above_undo(block: n.Block, undos: list[n.Undo]) -> Iterator[Diagno
         is_recorded = isinstance(statement, n.Assign) and statement.name in undone
         if step and failure and (is_recorded or (statement in undos and steps_in(statement))):
             message = f"if this fails, no `undo` knows that step '{step.name}' has succeeded"
-            yield advice("A488", message, failure, f"move it below line {statement.span.line}")
+            yield diagnose("A488", message, failure, f"move it below line {statement.span.line}")
         if is_recorded or has_boundary(statement):
             is_call = isinstance(statement, n.Step) and statement.kind in (CALL, ALL)
             step, failure = statement if is_call else None, None
@@ -114,5 +114,5 @@ def _violations_above_undo(
         for node, _ in (x for x in _changes(context, body) if x[1] and x[1].span in checked):
             message = "if a rule or a foreign key rejects this write, the next `undo` does not run"
             fix = f"put what undoes step '{steps[body.name].name}' above this write"
-            yield advice("A488", message, node, fix)
+            yield diagnose("A488", message, node, fix)
             break

@@ -10,7 +10,7 @@ from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body, handler_bodies
 from ...resolve.code.call_syntax import calls
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 
 _ALLOWED = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_STREAM | Effect.PRINT | Effect.WORKER
 _FORBIDDEN = Effect.IMPURE & ~(_ALLOWED | Effect.PYTHON | Effect.COMMIT)
@@ -61,7 +61,7 @@ def check_determinism(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
                 reported.add(id(node))
                 name = f"{one.slot[1].name}.{one.name}" if one.slot else one.name
                 via = f" via '{call.callee.name}'" if call else ""
-                yield warning("W190", f"{head} '{name}'{via} — {_reason(one.effects)}", node, fix)
+                yield diagnose("W190", f"{head} '{name}'{via} — {_reason(one.effects)}", node, fix)
 
 
 def _reason(effects: Effect) -> str:

@@ -16,7 +16,7 @@ from ...resolve.code.callgraph import call_graph
 from ...resolve.code.each_loops import has_each, tail_each_nodes
 from ...resolve.code.name_resolution import Resolution, resolve
 from ...resolve.data_flow.each_sources import EachSources
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 
 TRANSACTIONS = ("handler", "every", "after")
 """The kinds of body that are called externally or by a timer, and so may span transactions."""
@@ -47,7 +47,7 @@ def _stale_items(program: Program) -> Iterator[Diagnostic]:
         sources = EachSources(graph, body)
         for node in resolution.nodes(body):
             if isinstance(node, n.Each) and (slot := sources.stale_slot(node)) is not None:
-                yield warning(
+                yield diagnose(
                     "W225",
                     f"this `each` changes '{slot.name}' from items that were read before its first"
                     " step, so it can undo writes and deletions made between steps",

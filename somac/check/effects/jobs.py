@@ -38,9 +38,8 @@ from ...resolve.code.jobs import (
 )
 from ...resolve.code.name_resolution import resolve
 from ...resolve.web.progress_streams import stream_calls
-from ..context import CheckContext, advice, error, error_or_warning, warning
+from ..context import CheckContext, diagnose, error
 from ..names.name_errors import arity_message
-from ..severity import graded
 
 STORING = ("handler", "every", "after", "effect")
 """The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
@@ -62,7 +61,7 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
     by_handler = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
     found += [finding for call in by_handler.values() for finding in _check_callbacks(call)]
     found += [finding for body in outside for finding in _outside_writes(body, program)]
-    return tuple(graded(one) for one in found)
+    return tuple(found)
 
 
 def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
@@ -72,7 +71,7 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _missing_callback(call)
     yield from _direct_outside_calls(context)
     if stored and not has_persistent_slot(context.program):
-        yield advice(
+        yield diagnose(
             "A332",
             "jobs are lost at a restart: no slot of the program is [persistent]",
             stored[0].node,
@@ -90,7 +89,7 @@ def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:
         return  # retried forever, so it never fails permanently
     ending, last = (FAILED, "error") if call.failed is None else (DONE, "result")
     why = "may fail permanently" if call.failed is None else "returns a result"
-    yield advice(
+    yield diagnose(
         "A330",
         f"`later {callee.name}(…)` {why}, but there is no callback '{callee.name}{ending}'",
         call.node,
@@ -115,7 +114,7 @@ def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
         for step in context.effects.graph.steps(body):
             if is_outside(step.callee):
                 name = step.callee.name
-                yield advice(
+                yield diagnose(
                     "A331",
                     f"[outside] handler '{name}' is called inside a transaction: a rollback does"
                     " not undo its effects",
@@ -279,9 +278,9 @@ def _outside_writes(body: Body, program: Program) -> Iterator[Diagnostic]:
                 continue  # reported as E253
             what = f"writes '{one.slot[1].name}'" if one.slot else f"uses `{one.name}`"
             via = f" via `{call.callee.name}`" if call else ""
-            yield error_or_warning(
+            yield error(
                 "E254",
-                wanted is not Effect.WRITE_JOBS,
+                "other",
                 f"[outside] handler '{body.name}' has no transaction, but {what}{via}",
                 (call or one).node,
                 f"return the value, and write it in `on {body.name}_done(…, result: Map)`",
@@ -298,7 +297,7 @@ def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
         allowed = _timeout_of(call)
         if allowed is not None and allowed < longest:
             outer, inner = (format_exactly(ms, TIME_UNITS) for ms in (allowed, longest))
-            yield warning(
+            yield diagnose(
                 "W256",
                 f"the job timeout ({outer}) is shorter than the timeout of {what} ({inner})",
                 call.node,
@@ -332,7 +331,7 @@ def advise_progress(context: CheckContext) -> Iterator[Diagnostic]:
     for cell in context.program.all_cells:
         found = dict(stream_calls(context.resolution, cell))
         if found.keys() == {"sse_progress"} and not _may_have_generator(cell):
-            yield advice(
+            yield diagnose(
                 "A338",
                 f"cell '{cell.name}' never calls `progress`, so this stream stays empty",
                 found["sse_progress"],

@@ -13,7 +13,7 @@ from ...resolve.code.callgraph import CallEdge
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import internal_handlers, is_outside, job_calls
 from ...resolve.code.python_modules import ATTEMPT_PARAMETER, takes_attempt
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 _NEEDS_TRANSACTION = Effect.CHANGES & ~Effect.IRREVOCABLE
 
@@ -51,7 +51,7 @@ def _without_key(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
         fix = "send `call_key()` as the key: it is the same for every attempt"
         if isinstance(sent[0].node, n.PythonCall):
             fix = f"add the keyword-only parameter `{ATTEMPT_PARAMETER}`, and send its `key`"
-        yield advice("A334", message, sent[0].node, fix)
+        yield diagnose("A334", message, sent[0].node, fix)
 
 
 def _in_transaction(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
@@ -118,4 +118,4 @@ def _before_commit(
         fix = "this route writes nothing, so add `outside` to it: it then runs once per request"
     if one.effects & Effect.PYTHON:
         fix = f"mark the function `pure` if it has no side effects; otherwise {fix}"
-    return advice(code, f"{message}: {risk}", (call or one).node, fix)
+    return diagnose(code, f"{message}: {risk}", (call or one).node, fix)

@@ -13,7 +13,7 @@ from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.code.callgraph import call_graph
 from ...resolve.data_flow.secret_flow import secret_flow
 from ...workflows.encryption import can_encrypt, secret_stores
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 _PASS_A_KEY = "pass the row's key instead, and read the secret in the handler that uses it"
 
@@ -40,7 +40,7 @@ def _plain_runs(flow: LoweredWorkflow) -> Diagnostic:
         edit = Edit(listed[0].span.end, listed[0].span.end, ", encrypted")
     else:
         edit = Edit(node.body.span.start, node.body.span.start, "[encrypted] ")
-    return replace(advice("A490", message, node, fix), edits=(edit,))
+    return replace(diagnose("A490", message, node, fix), edits=(edit,))
 
 
 def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
@@ -50,7 +50,7 @@ def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
         ):
             message = f"the id of a run is never encrypted, and may come from {source}"
             fix = "use the row's key or `sha256(…)` as the id"
-            yield advice("A491", message, body.handler.params[0], fix)
+            yield diagnose("A491", message, body.handler.params[0], fix)
 
 
 def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
@@ -59,4 +59,4 @@ def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
         if cell.name not in covered and not can_encrypt(sequential, cell):
             subject = "this job" if isinstance(node, n.Later) else "this progress report"
             message = f"{subject} may store a value from {source} unencrypted"
-            yield advice("A491", message, node, _PASS_A_KEY)
+            yield diagnose("A491", message, node, _PASS_A_KEY)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from somart.core.model.workflow_spec import digest_of_calls, in_steps, is_generated
@@ -17,7 +17,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import job_calls
 from ...resolve.code.name_resolution import resolve
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, diagnose, error
 from ..types.sum_types import states
 from .compensation import check_compensation
 from .workflow_secrets import check_workflow_secrets
@@ -52,7 +52,7 @@ def _outdated_acceptance(flow: LoweredWorkflow) -> Iterator[Diagnostic]:
             message = f"the calls or `undo` blocks of '{flow.node.name}' have changed since this"
             current = f'accepts("{digest_of_calls(flow.spec.steps)}")'
             fix = f"if they suit all waiting runs, write `{current}`; if none is left, remove it"
-            yield advice("A510", message, prop, fix)
+            yield diagnose("A510", message, prop, fix)
 
 
 def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
@@ -76,7 +76,7 @@ def _unnamed_forgets(context: CheckContext) -> Iterator[Diagnostic]:
         if owner and flows and sections(owner, n.Machine)[1:] and len(call.args) == 1:
             names = ", ".join(f"'{machine.name}'" for machine in sections(owner, n.Machine))
             fix = f'name what it should forget, as in `forget(id, "{next(iter(flows))}")`'
-            yield advice("A486", f"this forgets the id in all of {names}", call.node, fix)
+            yield diagnose("A486", f"this forgets the id in all of {names}", call.node, fix)
 
 
 def _cancelled_starts(program: Program) -> Iterator[Diagnostic]:
@@ -85,7 +85,7 @@ def _cancelled_starts(program: Program) -> Iterator[Diagnostic]:
         if call.cancels and callee and callee.name in program.workflows_of(callee.cell):
             message = f"this cancels a pending `later {callee.name}`, but no run that has started"
             fix = "enqueue a handler that starts the run; `cancel` of the workflow then stops a run"
-            yield advice("A489", message, call.node, fix)
+            yield diagnose("A489", message, call.node, fix)
 
 
 def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iterator[Diagnostic]:
@@ -105,23 +105,3 @@ def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iter
                 fix=diagnostic.fix and worded(diagnostic.fix),
                 notes=tuple(map(worded, diagnostic.notes)),
             )
-
-
-def as_released(
-    program: Program, check: Callable[[Program], tuple[Diagnostic, ...]]
-) -> tuple[Diagnostic, ...]:
-    """Return the diagnostics of a program, without errors that only its steps used to hide.
-
-    Released versions knew only the stored types after a step. What they accepted still compiles.
-    """
-    diagnostics = check(program)
-    errors = [x for x in diagnostics if x.severity is Severity.ERROR]
-    if not errors or not all(x.span and program.is_in_workflow(x.span) for x in errors):
-        return diagnostics
-    untyped = replace(program.with_cells(program.cells), sequential=None)
-    if any(x.severity is Severity.ERROR for x in check(untyped)):
-        return diagnostics
-    return tuple(
-        replace(x, code="A269", severity=Severity.WARNING, counted=False) if x in errors else x
-        for x in diagnostics
-    )

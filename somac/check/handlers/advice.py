@@ -15,9 +15,8 @@ from ...frontend.syntax.printer import expr_text
 from ...resolve.annotations.routes import served_cell
 from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
-from ..context import CheckContext, advice, error, warning
+from ..context import CheckContext, diagnose, error
 from ..names.duplicate_declarations import duplicate_handlers
-from ..names.name_errors import inside_try
 
 # variants that `trace()` returns
 TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])
@@ -35,7 +34,7 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     for body in context.bodies:
         nodes = context.nodes(body.root)
         if body.kind == "invariant" and _never_false(body.root):
-            yield advice(
+            yield diagnose(
                 "A307",
                 f"invariant of cell '{body.cell.name}' has no effect: it is never false",
                 body.root,
@@ -54,7 +53,7 @@ def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
         if handler.routes and not _seems_called(context, handler):
             continue
         if len(handler.params) >= info.min_args:
-            yield advice(
+            yield diagnose(
                 "A304",
                 f"handler '{handler.name}' of cell '{cell.name}' is shadowed by a builtin: calls"
                 " in Soma code resolve to the builtin",
@@ -92,7 +91,7 @@ def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
         call = node.value
         is_update = call.piped and call.name == "with" and call.args[0] == n.Name(node.name)
         if is_update and len(call.args) > 3:
-            yield advice(
+            yield diagnose(
                 "A310",
                 f"'{node.name} = {node.name} |> with(…)' sets only the first key",
                 node,
@@ -106,7 +105,7 @@ def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diag
     for node in nodes:
         if isinstance(node, n.VariantPattern) and node.name not in known:
             near = nearest(node.name, variants)
-            yield advice(
+            yield diagnose(
                 "A308",
                 f"pattern '{node.name}' matches nothing: no `cell type` declares this variant",
                 node,
@@ -131,7 +130,7 @@ def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
                 f"call `{cell.name}.init()` in `on init()` of '{served.name}'; to change stored"
                 " data once, use `[was old]` or `migrate`"
             )
-            yield warning("W383", message, hook, fix)
+            yield diagnose("W383", message, hook, fix)
 
 
 def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
@@ -155,13 +154,14 @@ def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):
             continue
-        caught = inside_try(nodes)
+        attempts = (node for node in nodes if isinstance(node, n.Try))
+        caught = {id(inner) for attempt in attempts for inner in context.nodes(attempt)}
         for value in (
             v for node in nodes if id(node) not in caught for v in _strict_operands(node)
         ):
             if _is_method(value, "get"):
                 text = expr_text(value)
-                yield advice(
+                yield diagnose(
                     "A352",
                     f"`{text}` is `()` if the key is missing: the invariant then fails with an"
                     " error, and rejects the write",

@@ -13,7 +13,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
 from ...typecheck.model import NUMBERS
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 _DIVISOR = r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))(?=[ \t]*(?:\n|\Z)| [+*] | if )"
 
@@ -40,7 +40,7 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             if value is not None and context.types.of(value).kind == "String":
                 text = node.span.source.text[node.span.start : node.span.end]
                 fix = f"write `{text.replace('${', '{')}`"
-                yield advice(
+                yield diagnose(
                     "A343", "this `$` is printed: interpolation needs only braces", node, fix
                 )
                 break
@@ -69,6 +69,6 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             if assigns:
                 made = f"{text} = {made}"
             message = f"`//` starts a comment, so this does not divide by {divisor}"
-            yield advice(
+            yield diagnose(
                 "A343", message, node, f"write `{made}`", "for integer division, use `idiv(a, b)`"
             )

@@ -11,7 +11,7 @@ from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.syntax.printer import params_text
 from ...resolve.code.python_modules import ATTEMPT_PARAMETER, find_module, folder_of, python_calls
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, diagnose, error
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -39,7 +39,7 @@ def check_python(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _missing(call: n.PythonCall, folder: Path, context: CheckContext) -> Diagnostic:
     if context.manifest.python.requires:
-        return advice(
+        return diagnose(
             "A350",
             f"module '{call.module}' is not installed, so '{call.function}' cannot be checked",
             call,

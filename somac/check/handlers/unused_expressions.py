@@ -10,7 +10,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.syntax.foreign_syntax import Hint, hints
 from ...frontend.syntax.pipes import as_written
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 _DECREMENT = re.compile(r"--\s")
 _SWIFT_INTERPOLATION = re.compile(r"(?<!\\)\\\([\w.]+\)")
@@ -69,7 +69,7 @@ def _default(node: n.Binary) -> Iterator[Diagnostic]:
 
 def _indexing(node: n.Node) -> Iterator[Diagnostic]:
     message = "these brackets are parsed as a separate List, because an index must be one value"
-    yield advice("A340", message, node, "write one index in each pair of brackets: `grid[1][2]`")
+    yield diagnose("A340", message, node, "write one index in each pair of brackets: `grid[1][2]`")
 
 
 def _single_argument_calls(node: n.Call, takes_lists: bool) -> Iterator[Diagnostic]:
@@ -98,7 +98,7 @@ def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:
 
 def foreign_idiom(node: n.Node, message: str, hint: Hint) -> Diagnostic:
     """Return advice on code that is valid Soma, but means something else in other languages."""
-    return hint.added_to(advice("A342", message, node, ""))
+    return hint.added_to(diagnose("A342", message, node, ""))
 
 
 def _is_string(node: n.Node) -> bool:

@@ -13,7 +13,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.form_records import BIND_FORM, form_record
 from ...frontend.expansion.wire_notes import WIRE, note_of
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 from .form_fields import UnshownField, unshown_fields
 
 _INPUT = re.compile(r"<input\b[^>]*")
@@ -42,12 +42,12 @@ def check_control_names(context: CheckContext) -> Iterator[Diagnostic]:
         if string := _first_name_inside(name, strings):
             message = f"on an outdated page, a row of `{name}` can get another's files or secrets"
             fix = f"use the `name` of the row's field in `form.fields`, or `{name}[]` for a new row"
-            yield warning("W431", message, string, fix)
+            yield diagnose("W431", message, string, fix)
     for name in sorted(maps):
         if (string := _first_name_inside(name, strings)) and _has_only_plain_boxes(strings):
             message = f"unticking every box of `{name}` keeps the stored values"
             fix = "put a hidden input with the same name and the value `false` before each box"
-            yield warning("W431", message, string, fix)
+            yield diagnose("W431", message, string, fix)
 
 
 def _bound_fields(context: CheckContext) -> Iterator[UnshownField]:

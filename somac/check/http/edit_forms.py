@@ -22,7 +22,7 @@ from ...frontend.program import Program
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 from .form_fields import unshown_fields
 
 Path = tuple[str, ...]
@@ -220,7 +220,7 @@ def _warning(
     fix = f"begin the route with `{binding}`"
     if is_secret_field(names):
         fix += f", or mark a field that the page may show as `[{NOT_SECRET}]`"
-    diagnostic = warning("W430", message, write, fix)
+    diagnostic = diagnose("W430", message, write, fix)
     if not is_fixable or BIND_FORM in context.handler_names:
         return diagnostic
     inside = route.root.span.text[1:]

@@ -15,7 +15,7 @@ from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
 from ...resolve.web.html_contexts import UNWRITTEN, read_template
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 CLEAN, STORED, MIXED = range(3)
 """Taint levels. `CLEAN`: no external data. `STORED`: a value read from a slot, which may be a whole
@@ -60,13 +60,13 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
         if not isinstance(part, str) and part.is_boolean and not (part.opening or part.is_custom):
             message = "this Boolean attribute is always on, as its value has other parts too"
             fix = 'make one Bool the whole value, as in `checked="{a && b}"`'
-            yield advice("A321", message, part.hole, fix)
+            yield diagnose("A321", message, part.hole, fix)
 
 
 def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic]:
     for page in pages:
         if origins.of(page) == MIXED:
-            yield advice(
+            yield diagnose(
                 "A320",
                 "request or stored data is inserted into this page unescaped, which allows script"
                 " injection",

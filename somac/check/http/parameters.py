@@ -19,7 +19,7 @@ from ...frontend.text_edits import Edit
 from ...resolve.annotations.access_control import SIGNED, names_of
 from ...resolve.annotations.routes import EMBED, max_body_of
 from ...resolve.annotations.wire_options import fits_query, is_file, is_scalar, parameter_sources
-from ..context import advice, error
+from ..context import diagnose, error
 from .edge_annotations import has_clients
 
 _KIND = "invalid_route"
@@ -107,7 +107,7 @@ def forms_without_routes(program: Program) -> Iterator[Diagnostic]:
             if is_unrouted and has_clients(program, cell, handler):
                 message = f"'{handler.name}' has no route, so its `Form` cannot read a submission"
                 fix = f'add `[POST "/{handler.name}"]`, or name a helper `_{handler.name}`'
-                yield advice("A469", message, handler, fix)
+                yield diagnose("A469", message, handler, fix)
 
 
 def ambiguous_body(program: Program, handler: n.Handler) -> Iterator[Diagnostic]:
@@ -128,4 +128,4 @@ def ambiguous_body(program: Program, handler: n.Handler) -> Iterator[Diagnostic]
             return
     message = f"'{param.name}' receives the body or its field '{param.name}', depending on its keys"
     fix = f"declare it as `[{BODY}]` for the body, or add `{EMBED}` to the route for the field"
-    yield replace(advice("A464", message, param, fix), edits=(edit,))
+    yield replace(diagnose("A464", message, param, fix), edits=(edit,))

@@ -40,7 +40,7 @@ from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import internal_handlers
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, diagnose, error
 from .edge_annotations import edge_annotation_errors
 from .parameters import ambiguous_body, check_parameters, forms_without_routes
 
@@ -282,7 +282,7 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             if _is_sign_up(context, cell, handler):
                 continue
-            yield advice(
+            yield diagnose(
                 "A314",
                 f"handler '{handler.name}' of cell '{cell.name}' writes data but requires no"
                 " authentication",

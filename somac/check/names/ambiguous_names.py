@@ -8,7 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 
 def check_ambiguous_names(context: CheckContext) -> Iterator[Diagnostic]:
@@ -55,4 +55,4 @@ def _ambiguous(what: str, name: str, cells: list[n.Cell], node: n.Node, fix: str
         f"{what} '{name}' is ambiguous: cells {names} define it, and source order decides which is"
         " used"
     )
-    return advice("A349", message, node, fix)
+    return diagnose("A349", message, node, fix)

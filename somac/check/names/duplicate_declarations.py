@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, diagnose, error
 
 
 def signatures(cell: n.Cell, *kinds: str) -> Iterator[n.Signature]:
@@ -53,5 +53,5 @@ def duplicate_handlers(program: Program) -> tuple[Diagnostic, ...]:
                     " (last definition wins)"
                 )
                 fix = f"rename or remove one `on {handler.name}` of cell '{cell.name}'"
-                found.append(advice("A309", message, handler, fix))
+                found.append(diagnose("A309", message, handler, fix))
     return tuple(found)

@@ -20,7 +20,7 @@ from ...resolve.annotations.routes import (
     routed_cells,
     serving_candidates,
 )
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 
 _BEFORE_OPTIONS = re.compile(r"(?:\s*<[^>]*>)?(?:\s*\[\s*was\s+[\w.]+\s*\])?")
 _OPTIONS = re.compile(r"(?:\s|//.*\n)*\[")
@@ -72,7 +72,7 @@ def _unpinned_cell(program: Program) -> Iterator[Diagnostic]:
             f" and not the main cell '{marked.name}'"
         )
         fix = f"move `on request` into '{marked.name}', or into the main file"
-        yield warning("W432", message, _header(serving[0]), fix)
+        yield diagnose("W432", message, _header(serving[0]), fix)
     elif _depends_on_order(program, serving):
         yield _order_warning(program, serving)
     elif _depends_on_order(program, routed):
@@ -101,16 +101,16 @@ def _order_warning(program: Program, cells: Sequence[n.Cell]) -> Diagnostic:
     serving, routed = serving_candidates(program), routed_cells(program)
     if holder.span.source in program.imports.libraries:
         fix = "add the option `main` to a cell of the project, or give the main file a route"
-        return warning("W432", message, _header(holder), fix)
+        return diagnose("W432", message, _header(holder), fix)
     # The option would also move the names that the other of these two cells has.
     if routed and serving[0] is not routed[0] and is_imported(program, serving[0]):
         fix = f"move `on request` from '{serving[0].name}' into the main file"
-        return warning("W432", message, _header(holder), fix)
+        return diagnose("W432", message, _header(holder), fix)
     fix = (
         f"write `cell {holder.name_span.text} [main]` to keep it so; if '{holder.name}' is new,"
         " mark the cell that your clients know instead"
     )
-    diagnostic = warning("W432", message, _header(holder), fix)
+    diagnostic = diagnose("W432", message, _header(holder), fix)
     return replace(diagnostic, edits=(_with_option(holder, MAIN.word),))
 
 
@@ -135,7 +135,7 @@ def _unpinned_namesakes(program: Program) -> Iterator[Diagnostic]:
             )
             option = f'{EXPORTED_AS}("{name}")'
             fix = f"add the option `{option}`, or give it the name that your clients know"
-            diagnostic = warning("W434", message, _header(cell), fix)
+            diagnostic = diagnose("W434", message, _header(cell), fix)
             yield replace(diagnostic, edits=(_with_option(cell, option),))
 
 

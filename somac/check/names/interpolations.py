@@ -12,37 +12,27 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import TEMPLATE_FILLERS
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.call_syntax import calls
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 from ..traps.strings import interpolation_fix
-from .name_errors import NameChecker, inside_try
+from .name_errors import NameChecker
 
 
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
     """Check all string literals, except in `[native]` handlers, which do not interpolate."""
-    found = [(body, context.nodes(body.root)) for body in context.bodies if not body.native]
-    fills = any(call.name in TEMPLATE_FILLERS for _, nodes in found for call in calls(nodes))
-    for body, nodes in found:
+    for body in (body for body in context.bodies if not body.native):
+        nodes = context.nodes(body.root)
         parts = [node for node in nodes if isinstance(node, n.Hole)]
         if parts:
             left = _templates(nodes)
-            caught = inside_try(nodes)
             for part in parts:
                 if id(part) not in left:
-                    yield from _check_interpolation(
-                        NameChecker(context, body), part, fills, id(part) in caught
-                    )
+                    yield from _check_interpolation(NameChecker(context, body), part)
 
 
-def _check_interpolation(
-    names: NameChecker, part: n.Hole, fills: bool, caught: bool
-) -> Iterator[Diagnostic]:
-    """Check one interpolation.
-
-    `fills` is true if the program renders templates, and `caught` if the string is inside `try`.
-    """
+def _check_interpolation(names: NameChecker, part: n.Hole) -> Iterator[Diagnostic]:
     if part.expr is None:
         if part.error is not None and part.text.strip():
-            yield advice(
+            yield diagnose(
                 "A302",
                 f"'{{{part.text}}}' is not a valid expression ({part.error}) and is not"
                 " interpolated",
@@ -52,7 +42,7 @@ def _check_interpolation(
         return
     certain = [d for d in names.judge(part.expr, None) if d.severity is Severity.ERROR]
     if not names.unresolved:  # the interpolation is evaluated
-        yield from () if caught else certain
+        yield from certain
         return
     first = names.unresolved[0]
     message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"

@@ -1,14 +1,12 @@
 """Checks for undefined names and wrong argument counts, which always fail at run time.
 
-Code inside `try { … }` may be intended to fail, so a misspelled name there only gets advice. The
-`interpolations` module checks the expressions inside strings.
+The `interpolations` module checks the expressions inside strings.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -34,7 +32,7 @@ def check_names(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def undefined_names(context: CheckContext) -> Iterator[Span]:
-    """Yield every use of an undefined variable or function, outside strings and `try`."""
+    """Yield every use of an undefined variable or function, outside strings."""
     for body in context.bodies:
         for found in NameChecker(context, body).judge(body.root, outside_strings):
             if found.code in ("E201", "E202") and found.span is not None:
@@ -47,12 +45,12 @@ _LEAVE_LOOPS = {n.Break, n.Continue}
 
 
 def outside_strings(node: n.Node) -> bool:
-    """Return whether a traversal should descend into `node`. Skips strings and `try`."""
-    return not isinstance(node, (n.Try, n.Str))
+    """Return whether a traversal should descend into `node`. Skips strings."""
+    return not isinstance(node, n.Str)
 
 
 def _outside_loops(node: n.Node) -> bool:
-    return not isinstance(node, (n.Try, n.Str, n.For, n.While))
+    return not isinstance(node, (n.Str, n.For, n.While))
 
 
 def arity_message(called: Body, got: int) -> str:
@@ -64,22 +62,11 @@ def arity_message(called: Body, got: int) -> str:
     return f"{called.name}() expected {bound}{expected} {word}, got {got}"
 
 
-def inside_try(nodes: tuple[n.Node, ...]) -> set[int]:
-    """Return the ids of the nodes that are inside a `try`."""
-    return {id(inner) for node in nodes if isinstance(node, n.Try) for inner in walk(node.body)}
-
-
 class UnresolvedName(NamedTuple):
     """A name that is undefined where it is used."""
 
     name: str
-    known: AbstractSet[str]
     finding: Diagnostic
-
-    @property
-    def near(self) -> str | None:
-        """The known name that this is probably a misspelling of."""
-        return misspelt(self.name, self.known)
 
 
 class NameChecker:
@@ -97,8 +84,6 @@ class NameChecker:
     def check(self) -> Iterator[Diagnostic]:
         yield from _with_syntax_hints(self.judge(self.body.root, outside_strings))
         kinds = set(map(type, self.context.nodes(self.body.root)))
-        if n.Try in kinds:
-            yield from self._caught()
         if not kinds & _LEAVE_LOOPS:
             return
         for node in walk(self.body.root, _outside_loops):
@@ -106,17 +91,6 @@ class NameChecker:
                 word = "break" if isinstance(node, n.Break) else "continue"
                 fix = f"move `{word}` into a loop, or leave the handler with `return`"
                 yield self._error("E210", f"{word} outside of loop", node, fix)
-
-    def _caught(self) -> Iterator[Diagnostic]:
-        """Report misspelled names inside `try`, which would hide the error forever."""
-        for node in walk(self.body.root, outside_strings):
-            if isinstance(node, n.Try):
-                inner = NameChecker(self.context, self.body)
-                for _ in inner.judge(node.body, lambda below: not isinstance(below, n.Str)):
-                    pass  # run only to populate `unresolved`
-                for name, finding in ((u.near, u.finding) for u in inner.unresolved):
-                    if name is not None:
-                        yield _hidden_by_try(name, finding)
 
     def judge(self, root: n.Node, enter: Callable[[n.Node], bool] | None) -> Iterator[Diagnostic]:
         """Yield the diagnostics for `root` and the nodes that `enter` allows descending to."""
@@ -175,7 +149,7 @@ class NameChecker:
             fix = f"{fix} in cell '{self.body.cell.name}'"
         found = self._error("E201", f"undefined variable: {name}", node, fix, hint)
         found = _with_hint(found.about(name, near), foreign)
-        self.unresolved.append(UnresolvedName(name, known, found))
+        self.unresolved.append(UnresolvedName(name, found))
         return found
 
     # --- calls -----------------------------------------------------------------------------------
@@ -192,7 +166,7 @@ class NameChecker:
         name, args = node.name, node.args
         is_transition = name == "transition" and len(args) >= 2
         if is_transition and self.resolution.is_undeclared_state(self.body, args[1]):
-            self.settled.add(id(args[1]))  # reported as advice A306
+            self.settled.add(id(args[1]))  # reported as A306
         target = self.resolution.call(self.body, node)
         if isinstance(target, VariantCall):
             yield from self._payload(node, name, len(target.info.decl.types), len(args))
@@ -244,8 +218,7 @@ class NameChecker:
 
     def _unknown_function(self, node: n.Node, name: str, got: int) -> Diagnostic:
         found = self._uncallable(node, name, got)
-        known = frozenset() if name in BUILTINS else self.handlers_below | BUILTINS.keys()
-        self.unresolved.append(UnresolvedName(name, known, found))
+        self.unresolved.append(UnresolvedName(name, found))
         return found
 
     def _uncallable(self, node: n.Node, name: str, got: int) -> Diagnostic:
@@ -402,7 +375,7 @@ class NameChecker:
         near = nearest(node.name, slots_of(cell))
         fix = f"write `{cell.name}.{near}`" if near else "declare it in the `memory` of that cell"
         unknown = self._error("E201", f"cell '{cell.name}' has no slot '{node.name}'", node, fix)
-        self.unresolved.append(UnresolvedName(node.name, slots_of(cell).keys(), unknown))
+        self.unresolved.append(UnresolvedName(node.name, unknown))
         return unknown
 
     def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
@@ -475,17 +448,6 @@ def _with_syntax_hints(findings: Iterator[Diagnostic]) -> Iterator[Diagnostic]:
         elif construct.span.start not in reported:
             reported.add(construct.span.start)
             yield construct.added_to(finding)
-
-
-def _hidden_by_try(near: str, finding: Diagnostic) -> Diagnostic:
-    return Diagnostic(
-        "A313",
-        Severity.WARNING,
-        f"`try` hides this error: {finding.message}",
-        finding.span,
-        fix=f"write `{near}`",
-        counted=False,
-    ).about(finding.unknown_name, near)
 
 
 def variant_signature(decl: n.VariantDecl) -> str:

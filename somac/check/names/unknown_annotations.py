@@ -30,7 +30,7 @@ from ...resolve.annotations.access_control import (
     names_of,
 )
 from ...resolve.annotations.routes import COMMIT_ON_ERROR, is_route_annotation
-from ..context import CheckContext, advice, error, warning
+from ..context import CheckContext, diagnose, error
 from ..storage.slot_properties import misspelt_property, wrong_value
 
 OF_HANDLERS = annotations_of(Target.HANDLER).keys() - {RATE_LIMIT, COMMIT_ON_ERROR}
@@ -71,7 +71,7 @@ def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnosti
 def _mistaken_guard(word: str, handler: n.Handler) -> Diagnostic:
     message = f"unknown annotation '{word}' on handler '{handler.name}' looks like an access rule"
     fix = f"write `user` or `role({word})`, or remove it; until then, callers need that role"
-    return advice("A107", message, handler, fix)
+    return diagnose("A107", message, handler, fix)
 
 
 def _inherited_login(cell: n.Cell, handler: n.Handler) -> Diagnostic:
@@ -81,7 +81,7 @@ def _inherited_login(cell: n.Cell, handler: n.Handler) -> Diagnostic:
         " a request that is only signed gets 401"
     )
     fix = f"add `public`, so that the signature is enough, or `{rule}` if it needs both"
-    return warning("W137", message, handler, fix)
+    return diagnose("W137", message, handler, fix)
 
 
 def _is_exempt_webhook(cell: n.Cell, handler: n.Handler) -> bool:
@@ -101,7 +101,7 @@ def _contradictions(cell: n.Cell, handler: n.Handler) -> Iterator[Diagnostic]:
         problem, fix = "cannot verify a signature of each message", "use `user` or `role(…)`"
     else:
         return
-    yield advice("A410", f"handler '{handler.name}' {problem}", handler, fix)
+    yield diagnose("A410", f"handler '{handler.name}' {problem}", handler, fix)
 
 
 def _unused_annotation(
@@ -109,7 +109,7 @@ def _unused_annotation(
 ) -> Diagnostic:
     if near := misspelt(word, usable):
         return misspelt_property(word, near, owner, node)
-    return advice("A107", f"'{word}' has no effect on {owner}", node, fix)
+    return diagnose("A107", f"'{word}' has no effect on {owner}", node, fix)
 
 
 def _handler_fix(word: str, handler: n.Handler) -> str:

@@ -22,7 +22,7 @@ from ...resolve.code.call_syntax import calls
 from ...resolve.code.effects import effects_of
 from ...resolve.code.name_resolution import HandlerCall
 from ...resolve.code.scenario_helpers import helper_calls, promoted_calls
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 
 PRIVATE = "private"
 _HEADER_COMMENT = re.compile(r"(?://.*\n)+\n")
@@ -38,7 +38,7 @@ def check_visibility(context: CheckContext) -> Iterator[Diagnostic]:
         user, owner = use.span.source, use.declaration.span.source
         if is_private_use(use):
             fix = f"if you mean that one, remove the `_` from its name in {owner.path}"
-            yield warning("W036", f"'{use.name}' is private to {owner.path}", _at(use), fix)
+            yield diagnose("W036", f"'{use.name}' is private to {owner.path}", _at(use), fix)
         elif not (use.in_test or program.imports.sees(user, owner)):
             missing.setdefault((user, owner), use)
     yield from (_not_imported(program, use) for use in missing.values())
@@ -67,7 +67,7 @@ def check_promoted_helpers(context: CheckContext) -> Iterator[Diagnostic]:
                 f"write `{call.helper.cell.name}.{name}(…)` if it should see all rows, or else"
                 " give this test a helper of its own"
             )
-            yield warning("W447", message, call.node, fix)
+            yield diagnose("W447", message, call.node, fix)
 
 
 def is_private_use(use: Reference) -> bool:
@@ -136,7 +136,7 @@ def _not_imported(program: Program, use: Reference) -> Diagnostic:
     user, owner = use.span.source, use.declaration.span.source
     line = use_text(_at(use), owner.path, Root(Path(program.source.path).parent))
     message = f"'{use.name}' is declared in {owner.path}, which this file does not import"
-    reported = warning("W035", message, _at(use), f"add `{line}`")
+    reported = diagnose("W035", message, _at(use), f"add `{line}`")
     if user in program.imports.libraries or _changes_order(program, user, owner):
         return reported
     module = next(module for module in program.modules if module.span.source is user)

@@ -11,8 +11,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
 from ...resolve.code.bodies import Body
-from ..context import CheckContext, advice, error, error_or_warning
-from ..names.name_errors import inside_try
+from ..context import CheckContext, diagnose, error
 from ..types.sum_types import states
 
 LISTED_MAX = 8  # maximum number of states listed in a hint
@@ -55,19 +54,18 @@ def _transitions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     targets = tuple(context.resolution.target_states(body))
     if not targets:
         return
-    tried = inside_try(context.nodes(body.root))
     owner = context.resolution.machine_cell(body.cell)
     if owner is None:
         if not any(sections(cell, n.Machine) for cell in context.program.live):
-            yield from (_no_machine(body, node) for _, node, _ in targets if id(node) not in tried)
+            yield from (_no_machine(body, node) for _, node, _ in targets)
         return
     machines, workflows = sections(owner, n.Machine), context.program.workflows_of(owner)
     for state, node, has_value in targets:
         having = tuple(m for m in machines if state in states(m))
         if having and not has_value:
             yield _undeclared(state, node)
-        elif not having:
-            yield _unknown(owner, machines, state, node, id(node) in tried)
+        elif not having and all(machine.type is None for machine in machines):  # or else E183
+            yield _unknown(owner, machines, state, node)
         elif any(_leads_to(m, state) for m in having[1:] if m.name not in workflows):
             yield _ambiguous_state(owner, having, state, node)
 
@@ -86,26 +84,21 @@ def _no_machine(body: Body, node: n.Node) -> Diagnostic:
     )
 
 
-def _unknown(
-    owner: n.Cell, machines: Machines, state: str, node: n.Node, tried: bool
-) -> Diagnostic:
-    """Report an unknown target state. Inside `try` it may be intentional, so it is only advice."""
+def _unknown(owner: n.Cell, machines: Machines, state: str, node: n.Node) -> Diagnostic:
+    """Report an unknown target state."""
     known = {s for machine in machines for s in states(machine)}
     near = nearest(state, known)
     message = f"no state machine of cell '{owner.name}' has a state '{state}': "
     message += "this transition always fails"
     fix = f'write "{near}"' if near else f"add `… -> {state}` to a state machine"
     hint = f"did you mean '{near}'?" if near else _format_states(sorted(known))
-    typed = any(machine.type is not None for machine in machines)  # already reported as E183
-    if typed or tried:
-        return advice("A306", message, node, fix, hint).about(state, near)
     return error("E230", "other", message, node, fix, hint=hint).about(state, near)
 
 
 def _undeclared(state: str, node: n.Node) -> Diagnostic:
-    """Advise on an undeclared capitalized name, whose evaluation fails before the transition."""
+    """Report an undeclared capitalized name, whose evaluation fails before the transition."""
     message = f"no `cell type` declares '{state}': this transition always fails"
-    return advice("A306", message, node, f'write "{state}"')
+    return diagnose("A306", message, node, f'write "{state}"')
 
 
 def _format_states(names: list[str]) -> str:
@@ -137,8 +130,7 @@ def _check_guard(context: CheckContext, machine: n.Machine, guard: Body) -> Iter
                 via = f" by calling `{call.callee.name}`" if call else ""
                 message = f"the {guard.name} changes a state of '{machine.name}'{via}"
                 fix = f"keep the guard read-only, and call `{one.name}` in an `effect` or a handler"
-                is_error = effect is Effect.TRANSITION and not (call and call.kind == "invariant")
-                yield error_or_warning("E232", is_error, message, (call or one).node, fix)
+                yield error("E232", "other", message, (call or one).node, fix)
                 return
 
 
@@ -204,4 +196,4 @@ def _unknown_state(text: str, node: n.Node, known: set[str], owner: n.Cell) -> D
     message = f"cell '{owner.name}' has no state '{text}'"
     fix = f'write "{near}"' if near else f"compare with one of {', '.join(sorted(known))}"
     hint = f"did you mean '{near}'?" if near else None
-    return advice("A344", message, node, fix, hint).about(text, near)
+    return diagnose("A344", message, node, fix, hint).about(text, near)

@@ -13,7 +13,7 @@ from ...frontend.program import (
 )
 from ...resolve.annotations.scale_settings import consistency_of, scale_of
 from ...resolve.annotations.slot_annotations import has_persistent_slot
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 SERVED = (n.Face, n.Every, n.After, n.Scale)
 """Sections that only a served program uses."""
@@ -47,7 +47,7 @@ def check_durability(context: CheckContext) -> Iterator[Diagnostic]:
     forgotten = [machine for _, machine in volatile_machines(context.program)]
     if forgotten:
         names = " and ".join(f"'{machine.name}'" for machine in forgotten)
-        yield advice(
+        yield diagnose(
             "A312",
             f"the states of {names} are lost on restart: no slot is [persistent]",
             forgotten[0],

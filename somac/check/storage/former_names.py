@@ -9,7 +9,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.constant_defaults import has_named_default
 from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...resolve.stored.stored_names import Named, stored_name, stored_names
-from ..context import CheckContext, error, warning
+from ..context import CheckContext, diagnose, error
 from ..types.literal_types import type_mismatches
 
 Group = Iterable[tuple[Named, str]]
@@ -57,7 +57,7 @@ def _unevaluated_constant(param: n.Param, program: Program) -> Iterator[Diagnost
         name = param.default.span.text
         message = f"'{param.name}' cannot default to '{name}': {problem}"
         fix = f"write a literal, or make the parameter optional and use `{param.name} ?? {name}`"
-        yield warning("W384", message, param.default, fix)
+        yield diagnose("W384", message, param.default, fix)
 
 
 def _clashes(group: Group) -> Iterator[Diagnostic]:

@@ -16,7 +16,7 @@ from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.data_flow.id_flow import ITSELF, IdWrite, id_writes
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _FROM_THE_END = ("reverse", "last", "bottom")
 _NEW_ITEMS = ("map", "pluck", "flatten", "agg")
@@ -36,7 +36,7 @@ class _Call(NamedTuple):
 
 def check_id_uses(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about orders by ids that do not follow time, and about fields that are too narrow."""
-    writes = id_writes(context.program) if context.warns else []
+    writes = id_writes(context.program)
     for write in writes:
         yield from _narrow_fields(context, write)
     unordered = [
@@ -57,7 +57,7 @@ def _narrow_fields(context: CheckContext, write: IdWrite) -> Iterator[Diagnostic
                 "after a restore, ids are larger, and this write fails"
             )
             fix = f"remove the upper bound of '{field.name}' in type '{row.name}'"
-            yield warning("W174", message, write.node, fix)
+            yield diagnose("W174", message, write.node, fix)
 
 
 def _upper_bound(field: n.Param) -> int | None:
@@ -90,7 +90,7 @@ def _orders(context: CheckContext, writes: list[IdWrite]) -> Iterator[Diagnostic
                 "store `now_ms()` in a field and order by that, as in "
                 '`sort_by("created", "desc")`, or use `consistency: strong`'
             )
-            diagnostics[id(node)] = warning("W173", message, node, fix)
+            diagnostics[id(node)] = diagnose("W173", message, node, fix)
     yield from diagnostics.values()
 
 

@@ -22,8 +22,7 @@ from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body, handler_body
 from ...resolve.stored.copied_fields import irreversible_slots
 from ...resolve.stored.stored_names import MACHINE, stored_names
-from ..context import CheckContext, advice, error
-from ..severity import graded
+from ..context import CheckContext, diagnose, error
 
 _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 
@@ -31,8 +30,8 @@ _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 def migration_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program from running."""
     diagnostics = check_migrations(CheckContext(program, manifest))
-    rated = (graded(with_written_names(program, d)) for d in diagnostics)
-    return tuple(diagnostic for diagnostic in rated if diagnostic.severity is Severity.ERROR)
+    errors = (diagnostic for diagnostic in diagnostics if diagnostic.severity is Severity.ERROR)
+    return tuple(with_written_names(program, error) for error in errors)
 
 
 def with_written_names(program: Program, diagnostic: Diagnostic) -> Diagnostic:
@@ -276,7 +275,7 @@ def _hold(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterat
             f"migration {migration.number} is held and has no way back, so writes to the converted"
             f" fields of '{slot}' fail"
         )
-        yield advice("A394", message, migration, f"add `revert {slot}(row: …) {{ … }}`")
+        yield diagnose("A394", message, migration, f"add `revert {slot}(row: …) {{ … }}`")
 
 
 def _user_of(drop: n.Drop, cell: n.Cell, program: Program) -> str:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, per_program
-from ...frontend.text_edits import Edit
 from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
@@ -23,11 +21,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.jobs import internal_handlers
 from ...typecheck.rules.orders import KEYED
-from ..context import CheckContext, advice, error, warning
-
-_ANNOTATION = re.compile(
-    rf'"[^"]*"|//.*|(\s*\[\s*{BOUNDED}\s*\]|,\s*{BOUNDED}(?=\s*[],])|(?<=\[)\s*{BOUNDED}\s*,\s*)'
-)
+from ..context import CheckContext, diagnose, error
 
 
 @per_program
@@ -97,7 +91,7 @@ def _scans(program: Program, body: Body) -> Iterator[Diagnostic]:
             work = "visit all of them" if ENTRIES in cause.text else "read all of its rows"
             message = f"handler '{body.name}' {cause.text}: a request may {work}"
             fix = f"{_remedy(cause)}, or acknowledge the scan with `[{SCAN}]` on '{body.name}'"
-            yield advice("A470", message, n.Node(span=cause.span), fix)
+            yield diagnose("A470", message, n.Node(span=cause.span), fix)
 
 
 def _remedy(cause: Cause) -> str:
@@ -112,7 +106,7 @@ def _remedy(cause: Cause) -> str:
         return "give the parameter a maximum, as in `limit: Int [ge(0), le(100)]`"
     if ENTRIES in cause.text:
         return "narrow the range, keep a running total in a slot"
-    if cause.compiles:
+    if cause.is_hidden:
         return "use a Map that has this value as its key"
     if cause.growth is Growth.PAGE:
         return "repeat it with a `for` over a `range` of fixed length"
@@ -120,37 +114,16 @@ def _remedy(cause: Cause) -> str:
 
 
 def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
-    costs = costs_of(program)
-    causes = costs.of(body).causes
+    causes = costs_of(program).of(body).causes
     if not causes:
         return
-    lenient = ProgramCosts(costs.plans, is_lenient=True).of(body)
-    cause = max(causes, key=lambda x: (not x.compiles, x.growth))
+    cause = max(causes, key=lambda x: (not x.is_hidden, x.growth))
     problem, fix = f"it {cause.text}", f"{_remedy(cause)}, or remove `{BOUNDED}`"
     if not cause.growth:
         problem = f"only {cause.text}: a negative count selects all rows"
         fix = "constrain the parameter, as in `limit: Int [ge(0), le(100)]`, or use `clamp`"
     message = f"handler '{body.name}' is [{BOUNDED}], but {problem}"
-    if all(x.compiles for x in lenient.causes) and body.handler is not None:
-        if cause.growth:
-            message = f"handler '{body.name}' is [{BOUNDED}], but it {cause}"
-        yield replace(warning("W471", message, body.handler, fix), edits=_removal(body.handler))
-    else:
-        yield error("E471", "other", message, n.Node(span=cause.span), fix)
-
-
-def _removal(handler: n.Handler) -> tuple[Edit, ...]:
-    """Return the edit that removes `bounded` from a handler's annotations."""
-    span = handler.span
-    matches = _ANNOTATION.finditer(span.source.text, span.start, handler.body.span.start)
-    return tuple(Edit(*match.span()) for match in matches if match[1])[-1:]
-
-
-def with_bounds_enforced(diagnostic: Diagnostic) -> Diagnostic:
-    """Return a diagnostic as `soma check` reports it, which passes no false `[bounded]`."""
-    if diagnostic.code != "W471":
-        return diagnostic
-    return replace(diagnostic, code="E471", severity=Severity.ERROR)
+    yield error("E471", "other", message, n.Node(span=cause.span), fix)
 
 
 def _sort_keys(program: Program, body: Body) -> Iterator[Diagnostic]:

@@ -20,7 +20,7 @@ from ...resolve.annotations.scale_settings import (
 )
 from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.annotations.slot_properties import REFERENCE
-from ..context import CheckContext, advice, error, error_or_warning, warning
+from ..context import CheckContext, diagnose, error
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
@@ -37,7 +37,7 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
     """Check that top-level `scale` sections are in the main file, and shard existing slots."""
     program = context.program
     for scale in (scale for module in program.modules[1:] for scale in module.scales):
-        yield warning(
+        yield diagnose(
             "W172",
             "a top-level `scale` has no effect in an imported file",
             scale,
@@ -77,7 +77,7 @@ def _invalid_memory(entries: Mapping[str, n.ScaleEntry], owner: str) -> Iterator
 def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:
     if consistency_of(cell) == "strong":
         names = ", ".join(f"'{name}'" for name in shards_of(cell))
-        yield advice(
+        yield diagnose(
             "A166",
             f"under `consistency: strong`, shard {names} needs several PostgreSQL databases:"
             " with the embedded engine, every node stores all strong memory",
@@ -90,7 +90,7 @@ def _references(cell: n.Cell) -> Iterator[Diagnostic]:
     for slot in slots_of(cell).values():
         for prop in slot.properties:
             if prop.name == REFERENCE and (reason := reference_conflict(cell, slot)):
-                yield warning(
+                yield diagnose(
                     "W167",
                     f"`reference` has no effect on '{slot.name}' because {reason}",
                     prop,
@@ -144,7 +144,7 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             f"raise `replicas` in cell '{cell.name}' to 2 or more, or remove `shard: {name}`",
         )
     if written.consistent and consistency == "eventual":
-        yield warning(
+        yield diagnose(
             "W164",
             f"cell '{cell.name}' uses eventual consistency on shard '{name}'"
             " — reads after writes may return stale data",
@@ -160,14 +160,13 @@ def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
     marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
     if not marked:
         return
-    from .shard_routing import lenient_routings, routings
+    from .shard_routing import routings
 
     for found in routings(context.program):
         if found.causes and found.span in marked:
-            others = lenient_routings(context.program)
-            yield error_or_warning(
+            yield error(
                 "E168",
-                any(other.causes for other in others if other.span == found.span),
+                "other",
                 f"handler '{found.name}' is [single_shard], but it {found.verdict}",
                 marked[found.span],
                 "start all its keys with the same value, add its slots to `shard` or make them"

@@ -125,11 +125,6 @@ def routings(program: Program) -> tuple[Routing, ...]:
     return found.routings
 
 
-def lenient_routings(program: Program) -> tuple[Routing, ...]:
-    """Return the verdicts without `forget` and enforced rules, which only get a warning."""
-    return _Analysis(program, lenient=True).routings
-
-
 class _Summary:
     """The first access to each location, under the branches that all accesses to it share."""
 
@@ -171,16 +166,13 @@ def _exclude_each_other(one: Access, other: Access) -> bool:
 class _Analysis:
     """The summaries of all bodies of a program, computed callees first."""
 
-    def __init__(self, program: Program, lenient: bool = False) -> None:
+    def __init__(self, program: Program) -> None:
         self.effects = effects_of(program)
-        self.ignored = Effect.FORGET if lenient else Effect.NONE
-        self.rules = []
-        if not lenient:
-            self.rules = [
-                (rule.name, rule_reads(program, cell, rule).reads)
-                for cell in program.all_cells
-                for rule in enforced_rules(cell)
-            ]
+        self.rules = [
+            (rule.name, rule_reads(program, cell, rule).reads)
+            for cell in program.all_cells
+            for rule in enforced_rules(cell)
+        ]
         self.program = program
         self.graph = call_graph(program)
         self.resolution = self.graph.resolution
@@ -252,7 +244,7 @@ class _Analysis:
         terms = self.terms[id(body.root)]
         for node in self.resolution.nodes(body):
             one = self.effects.at(body, node)
-            if one is None or one.effects & self.ignored:
+            if one is None:
                 continue
             checks = *self._enforced(one, terms), *self._policies(one)
             for location, why in (*self._shards(one, terms), *checks):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from somart.core.base.units import format_duration
 
@@ -45,13 +44,13 @@ def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
         elif prop.name == n.TENANT:  # with a declaration, loading has taken it out
             message = f"`tenant` does not protect '{slot.name}': the program declares no tenant"
             fix = "write `tenant org in orgs { … }` in the cell whose slot holds the tenants"
-            yield Diagnostic("W101", Severity.WARNING, message, prop.span, fix=fix)
+            yield Diagnostic("W101", Severity.ERROR, message, prop.span, fix=fix)
         elif near := misspelt(prop.name, table.by_name.keys() - {info.name for info in ADDED}):
             yield misspelt_property(prop.name, near, f"'{slot.name}'", prop)
         else:
             yield Diagnostic(
                 "W101",
-                Severity.WARNING,
+                Severity.ERROR,
                 f"unknown property '{prop.name}' on '{slot.name}'",
                 prop.span,
                 fix=_unknown_property_fix(prop.name, slot),
@@ -200,16 +199,13 @@ def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
             return _wrong(prop, owner, f"one of {', '.join(EVICTION)}", f"evict({near})")
     has_fields = prop.args and all(isinstance(arg, n.Str) for arg in prop.args)
     if name in (INDEXED, UNIQUE) and not has_fields:
-        wrong = _wrong(prop, owner, "field names", f"{name}(customer)")
-        return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
+        return _wrong(prop, owner, "field names", f"{name}(customer)")
     if name == REFERENCES and not (isinstance(value, n.Str) and ARROW in value.value):
-        wrong = _wrong(prop, owner, "a field and a slot", f"{name}(customer -> customers)")
-        return replace(wrong, severity=Severity.WARNING)
+        return _wrong(prop, owner, "a field and a slot", f"{name}(customer -> customers)")
     if isinstance(value, n.Bool) and not value.value:
         return _wrong(prop, owner, "no `false` argument: the property would still be enabled", "")
     if name == "versioned" and prop.args and not has_retention(prop):
-        wrong = _wrong(prop, owner, "one positive time with a unit", "versioned(90d)")
-        return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
+        return _wrong(prop, owner, "one positive time with a unit", "versioned(90d)")
     return None
 
 

@@ -23,7 +23,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.python_modules import FILE_STREAMS
 from ...typecheck.uses.file_uses import CONTENT, EXTERNAL, file_uses
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
 _PRINTING = builtins_marked("prints")
@@ -33,7 +33,7 @@ _SORTS = builtins_marked("sorts")
 def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each restriction that a streamed file can meet."""
     program = context.program
-    if not (context.warns and streams_files(program)):
+    if not streams_files(program):
         return
     uploads = [
         handler
@@ -54,7 +54,7 @@ def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
 def _sent_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node in file_uses(context.program).sent_files(body):
         subject = f"the result of '{body.name}'" if node is body.handler else "this"
-        yield warning(
+        yield diagnose(
             "W420",
             f"{subject} loads whole files and encodes them in Base64, and fails above {_LOADED}",
             node,
@@ -79,7 +79,7 @@ def _copied_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         else:
             continue
         if has_file and reason:
-            yield warning(
+            yield diagnose(
                 "W421",
                 f"{holder} {reason} it stores a copy of each whole file, and none above {_LOADED}",
                 node,
@@ -107,7 +107,7 @@ def _printed_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node in context.resolution.nodes(body):
         if any(map(file_uses(context.program).holds_file, _printed_operands(context, body, node))):
             message = "this fails for a streamed file, whose content is not in memory"
-            yield warning("W422", message, node, "use `file_info(file)` or `sha256(file.content)`")
+            yield diagnose("W422", message, node, "use `file_info(file)` or `sha256(file.content)`")
 
 
 def _printed_operands(context: CheckContext, body: Body, node: n.Node) -> list[n.Node]:
@@ -157,7 +157,7 @@ def _late_reads(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node, _ in _implicit_reads(context, body):
         if _follows_external_call(context, body, node, set()):
             message = "on PostgreSQL, this cannot fetch a streamed file after an external call"
-            yield warning("W423", message, node, "use `file.content` here, not the whole `File`")
+            yield diagnose("W423", message, node, "use `file.content` here, not the whole `File`")
 
 
 def _follows_external_call(context: CheckContext, body: Body, node: n.Node, seen: set[int]) -> bool:
@@ -185,7 +185,7 @@ def _large_reads(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if takes_file and FILE_STREAMS not in handler.annotations:
             message = f"the `content` of a file is bytes in Python, but a stream above {_LOADED}"
             fix = f"add `{FILE_STREAMS}` to the annotations, so that it is always a stream"
-            yield warning("W424", message, handler, fix)
+            yield diagnose("W424", message, handler, fix)
     if _compares_size(context, body):
         return
     reads = [(node, node.target) for node in uses.whole_reads(body) if uses.is_file(node.target)]
@@ -193,7 +193,7 @@ def _large_reads(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if not _is_small_upload(body, file):
             message = f"this loads a whole file, which fails above {_LOADED}; a route accepts more"
             fix = "test `file.size` first, or read a part with `slice(file.content, start, end)`"
-            yield warning("W424", message, node, fix)
+            yield diagnose("W424", message, node, fix)
 
 
 def _compares_size(context: CheckContext, body: Body) -> bool:
@@ -226,4 +226,4 @@ def _replicated_uploads(context: CheckContext, uploads: list[n.Handler]) -> Iter
         if (max_body_of(handler) or 0) > most:
             message = f"without PostgreSQL, a cluster rejects files above {most >> 20} MiB"
             fix = f'write `max_body("{most >> 20}MiB")`, or run the program only with `--database`'
-            yield warning("W425", message, handler, fix)
+            yield diagnose("W425", message, handler, fix)

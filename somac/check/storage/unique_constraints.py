@@ -17,7 +17,7 @@ from ...resolve.annotations.unique_fields import (
     fields_of,
     unique_fields,
 )
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _SCALARS = frozenset(PRIMITIVES) - {"String"}
 
@@ -29,7 +29,7 @@ def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
             continue
         for prop in filter(fields_of, slot.properties):
             if not can_enforce_unique(cell, is_replicated(context.program, cell, slot)):
-                yield warning(
+                yield diagnose(
                     "W108",
                     f"unique({', '.join(fields_of(prop))}) on '{slot.name}' cannot be enforced"
                     f" with `consistency: {consistency_of(cell)}`: nodes accept writes"
@@ -44,7 +44,7 @@ def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 def _unknown_fields(slot: n.Slot, prop: n.Property, context: CheckContext) -> Iterator[Diagnostic]:
     for field in fields_of(prop):
         if found := _problem(slot, field, context):
-            yield warning("W109", f"unique on '{slot.name}': {found[0]}", prop, found[1])
+            yield diagnose("W109", f"unique on '{slot.name}': {found[0]}", prop, found[1])
 
 
 def _problem(slot: n.Slot, field: str, context: CheckContext) -> tuple[str, str] | None:

@@ -18,7 +18,7 @@ from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import all_bodies
 from ...resolve.code.effects import effects_of
 from ...workflows.sequential import without_generated_code
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 
 _BY_EFFECT = {
     Effect.ENQUEUE: "job queue",
@@ -79,7 +79,7 @@ def cluster_scale(program: Program, manifest: Manifest) -> tuple[str, bool] | No
 def check_unshared_cells(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about each cell that would differ from node to node."""
     program = context.program
-    shared = cluster_scale(program, context.manifest) if context.warns else None
+    shared = cluster_scale(program, context.manifest)
     if shared is None:
         return
     for cell in program.all_cells:
@@ -88,7 +88,7 @@ def check_unshared_cells(context: CheckContext) -> Iterator[Diagnostic]:
                 f"in a cluster, each node has its own {', '.join(parts)} of cell '{cell.name}'"
             )
             fix, edits = _remedy(cell, *shared)
-            yield replace(warning("W171", message, cell, fix), span=cell.name_span, edits=edits)
+            yield replace(diagnose("W171", message, cell, fix), span=cell.name_span, edits=edits)
 
 
 def _remedy(cell: n.Cell, scale: str, is_strong: bool) -> tuple[str, tuple[Edit, ...]]:

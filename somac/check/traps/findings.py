@@ -12,12 +12,12 @@ from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...typecheck.model import ANY, Type
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 
 def trap(code: str, message: str, node: n.Node, fix: str, *edits: Edit) -> Diagnostic:
-    """Return a warning. `soma fix` applies its `edits`; without any, the author decides."""
-    return replace(advice(code, message, node, fix), edits=edits)
+    """Return a diagnostic. `soma fix` applies its `edits`; without any, the author decides."""
+    return replace(diagnose(code, message, node, fix), edits=edits)
 
 
 def insert(offset: int, text: str) -> Edit:

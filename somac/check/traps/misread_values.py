@@ -16,7 +16,7 @@ from ...resolve.annotations.wire_options import streams_files
 from ...resolve.code.bodies import Body
 from ...typecheck.model import MAPS, Absence
 from ...typecheck.rules.record_sizes import has_byte_size
-from ..context import CheckContext, warning
+from ..context import CheckContext, diagnose
 from .findings import BuiltinUse, builtin_uses, insert, trap
 from .propagation import origins
 from .statements import discarded
@@ -114,7 +114,7 @@ def _returned_file(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     types, handler = context.types, body.handler
     if handler and handler.routes and has_byte_size(types.declarations, types.result(body)):
         message = f"'{body.name}' sends its `File` as JSON, with the content in Base64"
-        yield warning("W420", message, handler, _SEND_FILE)
+        yield diagnose("W420", message, handler, _SEND_FILE)
 
 
 def _file_as_body(use: BuiltinUse) -> Iterator[Diagnostic]:
@@ -131,7 +131,7 @@ def _file_as_body(use: BuiltinUse) -> Iterator[Diagnostic]:
     elif media and media[-1]:
         edits = (insert(file.span.start, "("), insert(file.span.end, ").content"))
     message = "this sends the `File` as JSON, with the content in Base64"
-    yield replace(warning("W420", message, file, _SEND_FILE), edits=edits)
+    yield replace(diagnose("W420", message, file, _SEND_FILE), edits=edits)
 
 
 def _markup_as_string(use: BuiltinUse) -> Iterator[Diagnostic]:

@@ -1,13 +1,9 @@
-"""Calls of builtins that fail whenever they run, because an argument is missing.
-
-A program can catch the failure, so such a call is not an error.
-"""
+"""Calls of builtins that fail whenever they run, because an argument is missing."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
@@ -19,11 +15,9 @@ _MEASURES = (":sum", ":avg", ":min", ":max", ":count", ":distinct", ":median")
 
 
 def check_missing_arguments(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    """Check the calls of builtins in one body, except those whose failure it catches."""
-    attempts = (node for node in context.resolution.nodes(body) if isinstance(node, n.Try))
-    caught = {id(node) for attempt in attempts for node in context.nodes(attempt)}
+    """Check the calls of builtins in one body."""
     for use in builtin_uses(context, body):
-        if id(use.node) in caught or use.name not in BUILTINS:
+        if use.name not in BUILTINS:
             continue
         if use.name in ("pow", "range"):  # `calls.py` reports these, with what to write instead
             continue

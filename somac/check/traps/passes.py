@@ -45,17 +45,16 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_untrusted_urls(context)
-    if context.warns:
-        yield from check_misread_values(context)
-        for body in context.bodies:
-            yield from check_variables(context, body)
-            yield from check_misread_literals(context, body)
+    yield from check_misread_values(context)
+    for body in context.bodies:
+        yield from check_variables(context, body)
+        yield from check_misread_literals(context, body)
 
 
 def _futile_code(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the effects, values and conditions that cannot do what they say."""
     program = context.program
-    if not context.warns or context.types.facts.too_deep:
+    if context.types.facts.too_deep:
         return
     for body in context.bodies:
         if body.is_test or body.native or body.cell.kind == "test":

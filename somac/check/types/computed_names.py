@@ -13,7 +13,7 @@ from ...plan.choices import is_listed, string_choices
 from ...plan.pipelines import pipelines_of
 from ...typecheck.context import quoted
 from ...typecheck.findings import ComputedName, Trap
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 
 def check_computed_names(context: CheckContext) -> Iterator[Diagnostic]:
@@ -73,4 +73,4 @@ def _warning(
         fix = f'write "{near}"'
     else:
         fix = f"use one of its fields: {', '.join(fields)}"
-    return advice("A500", message, node, fix)
+    return diagnose("A500", message, node, fix)

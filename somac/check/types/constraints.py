@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import replace
 
 from somart.core.base.byte_sizes import bytes_of
 from somart.core.values.scalars import SPELLINGS
@@ -18,7 +17,7 @@ from ...frontend.catalogue.annotations import (
     annotations_of,
     meanings_of,
 )
-from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.constant_defaults import is_literal
 from ...frontend.expansion.wire_notes import FILE, OF_FIELDS, OF_PARAMETERS
@@ -62,11 +61,9 @@ def _invalid_defaults(context: CheckContext) -> Iterator[Diagnostic]:
     nodes = [node for cell in context.program.cells for node in context.nodes(cell)]
     params = {node.span: node for node in nodes if isinstance(node, n.Param) and node.default}
     for param in params.values():
-        if problem := _default_problem(param, context.program):
+        program = context.program
+        if problem := _default_problem(param, program) or _map_problem(param, program):
             yield _invalid_default(param, problem)
-        elif problem := _map_problem(param, context.program):
-            # Released programs run with such a default.
-            yield replace(_invalid_default(param, problem), severity=Severity.WARNING)
 
 
 def _invalid_default(param: n.Param, problem: str) -> Diagnostic:

@@ -14,7 +14,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.decimals import TYPE, has_decimals
 from ...frontend.program import Program, sections
-from ..context import CheckContext, advice, error
+from ..context import CheckContext, diagnose, error
 from .literal_types import BUILT_IN, type_mismatches
 
 _ELSEWHERE = {
@@ -120,12 +120,12 @@ def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
     if isinstance(node, n.Record):
         fix = f"declare `cell type {name}`, or remove the name"
-        return advice("A449", message, node, fix).about(name)
+        return diagnose("A449", message, node, fix).about(name)
     if near is not None and len(name) >= _SHORTEST:
         message += f" (did you mean '{near}'?)"
-        return advice("A449", message, node, f"write `{near}`").about(name, near)
+        return diagnose("A449", message, node, f"write `{near}`").about(name, near)
     fix = f"declare `cell type {name}`, or write `Any`"
-    return advice("A449", message, node, fix).about(name)
+    return diagnose("A449", message, node, fix).about(name)
 
 
 def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
@@ -136,7 +136,7 @@ def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
                 f"'{handler.name}' has a duplicate parameter '{param.name}', which shadows the"
                 " first"
             )
-            yield advice("A346", message, param, f"rename one `{param.name}`")
+            yield diagnose("A346", message, param, f"rename one `{param.name}`")
         seen.add(param.name)
 
 

@@ -1,7 +1,6 @@
 """Times that meet a number of another unit, money or text. `typecheck/units.py` infers the units.
 
-Seconds from `now()` among milliseconds are W294, or A450 if they come through a field, a slot or
-a call. Both are errors, and every other finding is the warning A516.
+Seconds from `now()` among milliseconds are A450, and every other finding is A516.
 """
 
 from __future__ import annotations
@@ -20,9 +19,8 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import slots_of
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import calls, is_plain, options
+from ...resolve.code.call_syntax import is_plain, options
 from ...typecheck.units import (
-    FAR,
     IN_MILLISECONDS,
     IN_SECONDS,
     SECONDS_BY_CONVENTION,
@@ -35,9 +33,10 @@ from ...typecheck.units import (
     named_quantity,
     written_fields,
 )
-from ..context import CheckContext, advice, warning
+from ..context import CheckContext, diagnose
 from ..storage.slot_properties import TIMES as TIME_PROPERTIES
 
+_WRONG_CLOCK = "A450"
 _MISMATCH = "A516"
 _SAME_UNIT = frozenset({"+", "-", *COMPARISONS})
 _TAKE_MILLISECONDS = builtins_marked("milliseconds")
@@ -60,20 +59,13 @@ _WRONG_OPTIONS = {
 
 
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
-    """Warn about code like `now() + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
-    advises = context.warns
-    written = (call.name for body in context.bodies for call in calls(context.nodes(body.root)))
-    checks_all = advises or not {"now", "format_date"}.isdisjoint(written)
+    """Report code like `now() + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
     units = Units(context.program)
     for body in context.bodies:
         uses = _Uses(context, units, body)
-        nodes = context.resolution.nodes(body)
-        if not checks_all:
-            nodes = tuple(node for node in nodes if type(node) is n.Option)
-        for node in nodes:
-            yield from (d for d in uses.check(node) if advises or d.code != _MISMATCH)
-    if advises:
-        yield from _plain_properties(context)
+        for node in context.resolution.nodes(body):
+            yield from uses.check(node)
+    yield from _plain_properties(context)
 
 
 def _plain_properties(context: CheckContext) -> Iterator[Diagnostic]:
@@ -110,19 +102,13 @@ def _given_as_duration(node: n.Node, given: Quantity, use: str) -> Diagnostic:
     elif given.unit is Unit.COUNT and given.amount == 1:
         fix = f"multiply it by its unit: `{node.span.text} * {_literal(given.period)}`"
         fix = "call `add_months`" if given.period == "months" else fix
-    return advice(_MISMATCH, f"{use} milliseconds, but this is {given}", node, fix)
+    return diagnose(_MISMATCH, f"{use} milliseconds, but this is {given}", node, fix)
 
 
 def _used_as_count(node: n.Node, use: str, period: str) -> Diagnostic:
     message = f"this duration is in milliseconds, but {use}"
     fix = f"divide it by the unit that you want: `idiv({node.span.text}, {_literal(period)})`"
-    return advice(_MISMATCH, message, node, fix)
-
-
-def _wrong_clock(message: str, node: n.Node, fix: str, distance: int) -> Diagnostic:
-    if distance == 0:
-        return warning("W294", message, node, fix)
-    return advice("A450" if distance < FAR else _MISMATCH, message, node, fix)
+    return diagnose(_MISMATCH, message, node, fix)
 
 
 class _Uses:
@@ -200,8 +186,7 @@ class _Uses:
     ) -> Iterator[Diagnostic]:
         for seconds, other in ((left, right), (right, left)):
             if seconds and other and seconds.unit is Unit.SECONDS and other.unit in IN_MILLISECONDS:
-                distance = max(seconds.distance, other.distance)
-                yield _wrong_clock(f"{seconds} are mixed with {other}", node, _USE_NOW_MS, distance)
+                yield diagnose(_WRONG_CLOCK, f"{seconds} are mixed with {other}", node, _USE_NOW_MS)
 
     def _same_unit(self, node: n.Node, left: n.Expr, right: n.Expr) -> Iterator[Diagnostic]:
         if isinstance(node, n.Binary):
@@ -331,23 +316,22 @@ class _Uses:
             if given.unit in IN_MILLISECONDS:
                 message = f"`format_date` takes seconds, not {given}"
                 fix = "write `date(…)`, which takes milliseconds"
-                yield _wrong_clock(message, time, fix, max(given.distance, 1))
+                yield diagnose(_WRONG_CLOCK, message, time, fix)
         elif given.unit is Unit.SECONDS:
             message = f"`{call.name}` takes milliseconds, not {given}"
-            yield _wrong_clock(message, time, _USE_NOW_MS, given.distance)
+            yield diagnose(_WRONG_CLOCK, message, time, _USE_NOW_MS)
         elif given.unit not in TIMES:
             is_seconds = given.period == "seconds" or int(given.amount) in _UNIX_SECONDS
             if is_seconds:
                 message = f"`{call.name}` takes milliseconds, so these seconds are a day in 1970"
-                yield advice(_MISMATCH, message, time, f"write `{time.span.text} * 1s`")
+                yield diagnose(_MISMATCH, message, time, f"write `{time.span.text} * 1s`")
 
     def _due_time(self, option: n.Option) -> Iterator[Diagnostic]:
         given = self._of(option.value)
         if given and (fix := _WRONG_OPTIONS.get((option.word, given.unit))):
             wanted = Unit.DURATION if option.word == "in" else Unit.INSTANT
-            is_released = given.unit is Unit.SECONDS or given.distance == 0
             message = f"`{option.word}` takes {wanted.value}, not {given}"
-            yield _wrong_clock(message, option, fix, given.distance if is_released else FAR)
+            yield diagnose(_WRONG_CLOCK, message, option, fix)
         elif option.word == "in":
             yield from self._needs_duration(option.value, "a delay is in")
 
@@ -391,13 +375,13 @@ def _days_as_number(difference: n.Expr, number: n.Expr, given: Quantity) -> Diag
         and number.span.line == difference.span.line
     )
     edits = [Edit(number.span.end, number.span.end, "d")] if is_written else []
-    return replace(advice(_MISMATCH, message, number, fix), edits=tuple(edits))
+    return replace(diagnose(_MISMATCH, message, number, fix), edits=tuple(edits))
 
 
 def _duration_as_count(duration: n.Duration, count: Quantity) -> Diagnostic:
     """Report `days_between(a, b) > 30d`."""
     message = f"the other side is {count}, but this is the number {duration.milliseconds}"
-    finding = advice(_MISMATCH, message, duration, "write the number without a unit")
+    finding = diagnose(_MISMATCH, message, duration, "write the number without a unit")
     number = duration.span.text.removesuffix("d")
     if (count.period, count.amount) != ("days", 1) or not number.isdigit():
         return finding

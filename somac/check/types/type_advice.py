@@ -52,15 +52,14 @@ def _source_text(node: n.Node) -> str:
 
 
 def _suggest_replacement(node: n.Node, message: str, hint: str, text: str) -> Diagnostic:
-    """Return advice to replace `node` with `text`."""
+    """Return the error that says to replace `node` with `text`."""
     return Diagnostic(
         "A342",
-        Severity.WARNING,
+        Severity.ERROR,
         message,
         node.span,
         hint=hint,
         fix=f"write `{text}`",
-        counted=False,
         foreign=True,
     )
 

@@ -16,7 +16,7 @@ from ...typecheck.findings import (
     Trap,
 )
 from ...typecheck.rules.members import POSITIONAL_INDEX
-from ..context import CheckContext, advice
+from ..context import CheckContext, diagnose
 
 _FOREIGN_SYNTAX = ("A340", "A342")
 """Advice that explains a type error as a habit from another language, and knows the edit."""
@@ -31,7 +31,8 @@ def with_type_errors(
     value that may be missing has the lowest priority, as it fails only sometimes.
     """
     result = list(found)
-    reported = {_line(d.span) for d in found if d.span and d.severity is Severity.ERROR}
+    errors = (d for d in found if d.severity is Severity.ERROR and not _is_habit(d))
+    reported = {_line(d.span) for d in errors if d.span}
     advised = {_line(d.span): at for at, d in enumerate(found) if d.span and _is_habit(d)}
     mismatches = sorted(context.types.mismatches, key=lambda one: one.kind == ABSENT)
     for mismatch in mismatches:
@@ -49,12 +50,12 @@ def with_type_errors(
 
 def _type_error(mismatch: Mismatch) -> Diagnostic:
     code, span, message, fix, _, unknown_name, suggestion, edits = mismatch
-    error = Diagnostic(code, Severity.WARNING, message, span, "type", fix=fix, counted=False)
+    error = Diagnostic(code, Severity.ERROR, message, span, "type", fix=fix)
     return replace(error, edits=edits).about(unknown_name, suggestion)
 
 
 def _diagnostic(trap: Trap) -> Diagnostic:
-    return replace(advice(trap.code, trap.message, trap.node, trap.fix), edits=trap.edits)
+    return replace(diagnose(trap.code, trap.message, trap.node, trap.fix), edits=trap.edits)
 
 
 def fixable_traps(context: CheckContext) -> Iterator[Diagnostic]:

@@ -1,4 +1,4 @@
-"""`soma check` and `soma parse`: report a program's problems without compiling it."""
+"""`soma check`: reports a program's problems without compiling it."""
 
 from __future__ import annotations
 
@@ -61,7 +61,6 @@ def check_outcome(
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
     from ...check import check
     from ...check.report import fails, full_report, json_report
-    from ...check.storage.query_costs import with_bounds_enforced
     from ...manifest import load_manifest
     from ..pipeline.module_cache import load_incrementally
 
@@ -77,7 +76,6 @@ def check_outcome(
             )
         return CheckOutput([["", _rendered(errors) + _explain_hint(errors)]], 1), None
     findings = [*about_manifest, *loaded.diagnostics, *check(loaded.program, manifest)]
-    findings = list(map(with_bounds_enforced, findings))
     merged = _streams_are_merged()
     if as_json:
         parts = [[json_report(findings, path, strict), ""]]
