@@ -120,24 +120,12 @@ def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> 
 
 
 def _to_drop(slot: n.Slot, table: PropertyTable) -> list[n.Property]:
-    """Return the properties to drop: of each conflicting pair, `ephemeral` or else the second."""
-    remaining = list(slot.properties)
-    dropped = []
-    while pair := _first_pair(remaining, table):
-        loser = next((p for p in pair if p.name == "ephemeral"), pair[1])
-        remaining = [p for p in remaining if p is not loser]
-        dropped.append(loser)
-    return dropped
+    """Return an `ephemeral` that contradicts another property.
 
-
-def _first_pair(
-    properties: list[n.Property], table: PropertyTable
-) -> tuple[n.Property, n.Property] | None:
-    for i, first in enumerate(properties):
-        for second in properties[i + 1 :]:
-            if table.excludes(first.name, second.name):
-                return first, second
-    return None
+    Of other pairs, either may be the one that protects the data, so the author has to choose.
+    """
+    is_contradicted = any(table.excludes("ephemeral", prop.name) for prop in slot.properties)
+    return [prop for prop in slot.properties if prop.name == "ephemeral" and is_contradicted]
 
 
 def _without_property(prop: n.Property, leading: bool, scanned: ScanResult) -> tuple[Edit, ...]:

@@ -23,7 +23,11 @@ from .contracts.verify_settings import check_verify_config
 from .effects.determinism import check_determinism
 from .effects.each_loops import check_steps
 from .effects.jobs import advise_later, advise_progress, check_job_timeouts, check_later
-from .effects.nontransactional_effects import check_idempotency, check_irrevocable
+from .effects.nontransactional_effects import (
+    check_idempotency,
+    check_irrevocable,
+    check_outside_calls,
+)
 from .effects.schedules import check_times
 from .effects.workflows import check_workflows, worded_in_steps
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
@@ -142,6 +146,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_irrevocable,
     check_unauthenticated_writes,
     advise_later,
+    check_outside_calls,
     advise_progress,
     check_idempotency,
     check_stray,

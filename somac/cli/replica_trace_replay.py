@@ -40,7 +40,6 @@ def settle(
     * `("acknowledges", replica, target, clock, takers)`: the replica moves the entity to `target`
       as `walk` does, with its clock at `clock` milliseconds.
     * `("receives", replica, write)`: the replica receives that acknowledged write, numbered from 1.
-      Tests emitted before 0.6.0 call this event "hears".
     * `("crashes", replica)` and `("rejoins", replica)`: it stops, or restarts with its data.
 
     Other events, such as a partition or a client read, have no effect. Raises SomaError if a
@@ -63,7 +62,7 @@ def settle(
             node = nodes[at - 1]
             if kind == "acknowledges":
                 writes.append(node.acknowledge(*more))
-            elif kind in ("receives", "hears"):
+            elif kind == "receives":
                 node.hear(writes[more[0] - 1], causal)
             elif kind in ("crashes", "rejoins"):
                 node.up = kind == "rejoins"

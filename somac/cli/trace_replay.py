@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Sequence
-from functools import cache
-from importlib.util import module_from_spec, spec_from_file_location
 from inspect import isawaitable
-from itertools import count, islice, product
+from itertools import islice, product
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .build_commands.build import build_package
+from somart.core.protocols.capabilities import delivers
+
+from ..frontend.diagnostics import Severity
+from ..schedule.liveness_verdicts import with_liveness
+from ..verify import verify
 from .pipeline.compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
@@ -26,7 +26,6 @@ Takers = Sequence[tuple[str, Values]]
 Steps = Sequence[tuple[str, str, Takers]]
 TRIES_MAX = 500  # maximum calls to one handler for one step
 MACHINE = "transition"
-_NUMBERS = count()
 
 
 class TraceStep(NamedTuple):
@@ -40,8 +39,8 @@ def walk(program: Path | ProgramSpec, machine: str, entity: str, steps: Steps) -
     """Move an entity through `steps` (from, to, handlers) and return the states it visited.
 
     Each step uses the first handler that reaches the target with some combination of the candidate
-    arguments. If none does, the state machine's `transition` is called directly. `program` is a
-    result of `built` or a source file to compile in memory. Raises SomaError if the runtime rejects
+    arguments. If none does, the state machine's `transition` is called directly. `program` is
+    compiled, or a source file to compile in memory. Raises SomaError if the runtime rejects
     a step, and ValueError if the program cannot be loaded or has no such state machine.
     """
     return [visit.state for visit in journey(program, machine, entity, steps)]
@@ -68,7 +67,7 @@ def journey(
 
 
 def app_under_test(spec: ProgramSpec) -> App:
-    """Open a program in memory. If its tests are isolated, a handler that would send fails."""
+    """Open a program in memory. A handler that would send fails."""
     from somart.core.executor.app import App
     from somart.core.node.doubles import Doubles
 
@@ -77,24 +76,25 @@ def app_under_test(spec: ProgramSpec) -> App:
     return app
 
 
-@cache
-def built(source: Path) -> ProgramSpec:
-    """Build a program with `soma build` and import the package, once per test run.
+def is_violated(source: Path, machine: str, claim: str) -> bool:
+    """Return whether the verifier refutes a property of a machine, or has a finding on replicas.
 
-    Raises ValueError if the build fails.
+    A replay cannot tell: a guard may reject its guessed arguments, and the path to a deadlock is
+    still there after the fix. Raises ValueError if the program cannot be verified.
     """
-    with TemporaryDirectory() as folder:
-        if build_package(str(source), folder, None, shared=True, force=False):
-            raise ValueError(f"cannot build {source}")
-        (start,) = Path(folder).glob("*/__init__.py")
-        name = f"built_{next(_NUMBERS)}_{start.parent.name}"  # sources may share a name
-        spec = spec_from_file_location(name, start, submodule_search_locations=[str(start.parent)])
-        if spec is None or spec.loader is None:
-            raise ValueError(f"cannot import the package built from {source}")
-        package = sys.modules[name] = module_from_spec(spec)
-        spec.loader.exec_module(package)
-        program: ProgramSpec = package.PROGRAM.with_tests()  # while its files exist
-    return program
+    if (unit := read_runnable(str(source))) is None:
+        raise ValueError(f"cannot read {source}")
+    report = verify([unit.program], unit.manifest, delivers)
+    if any(diagnostic.severity is Severity.ERROR for diagnostic in report.diagnostics):
+        raise ValueError(f"cannot verify {source}")
+    if not report.passed:
+        report = with_liveness(report, unit.program, unit.manifest, None)
+    for result in report.temporal:
+        for verdict in result.verdicts:
+            if (result.machine, verdict.property) == (machine, claim):
+                return not verdict.passed
+    on_replicas = (result for result in report.survivals if result.machine == machine)
+    return any(claim == found.text for result in on_replicas for found in result.counterexamples)
 
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:

@@ -1,4 +1,4 @@
-"""Generates a pytest file per counterexample, which builds the package and replays the trace."""
+"""Generates a pytest file per counterexample, which fails while the bug exists."""
 
 from __future__ import annotations
 
@@ -108,18 +108,18 @@ def _liveness_source(
 def _replica_test_source(
     source: str, machine: str, name: str, counterexample: ReplicaCounterexample
 ) -> str:
-    """Return a test that replays the replicas' trace, or a skipped test if that is impossible."""
+    """Return a test that replays the replicas' trace, unless that is impossible."""
     from ..verify.replicas.replica_counterexamples import events, prefix_steps
 
     rendered = partial(_render, "replicas", source, machine, name, counterexample=counterexample)
     try:
         found = events(counterexample)
-    except ValueError as reason:
-        return rendered(skipped=str(reason))
+    except ValueError:
+        return rendered(skipped=True)
     prefix = prefix_steps(counterexample)
     steps = [*prefix, *(event.step for event in found if event.step is not None)]
     entity = _entity(map(candidate_calls, steps))
-    return rendered(skipped="", entity=entity, prefix=prefix, events=found)
+    return rendered(skipped=False, entity=entity, prefix=prefix, events=found)
 
 
 def _render(template: str, source: str, machine: str, name: str, **values: object) -> str:

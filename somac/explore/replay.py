@@ -17,7 +17,7 @@ from ..verify.data_rules import as_verified
 from .explorer import ProgramExplorer
 from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
 from .liveness_search import LivenessTarget, liveness_search
-from .model.trace_step import current_title
+from .model.trace_step import with_uuids
 from .searches.replicas import NODE_NAMES
 from .searches.search_schedule import FAULTS, TWO_NODES
 
@@ -48,7 +48,7 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
                 list(traces_of_tests(model))
             else:
                 list(traces_with_test_data(model, ()))
-            return model.replay(model.props[0], map(current_title, steps))
+            return model.replay(model.props[0], map(with_uuids, steps))
     finally:
         explorer.close()
 

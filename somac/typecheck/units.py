@@ -235,7 +235,6 @@ class Units:
     # --- Variables and shared places --------------------------------------------------------------
 
     def _variable(self, body: Body, var: Var) -> Quantity | None:
-        scopes = self._resolution.scopes(body)
         values: list[Quantity | None] = []
         added: list[Quantity | None] = []
         if var.origin == "param":

@@ -69,7 +69,6 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
     stored = [call for call in job_calls(context.program) if not call.cancels]
     for call in {id(call.callee.root): call for call in stored if call.callee}.values():
         yield from _missing_callback(call)
-    yield from _direct_outside_calls(context)
     if stored and not has_persistent_slot(context.program):
         yield diagnose(
             "A332",
@@ -102,25 +101,6 @@ def _params(callee: Body) -> str:
     assert callee.handler is not None
     written = params_text(callee.handler.params)
     return f"{written}, " if written else ""
-
-
-def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on `[outside]` handlers that are called directly from a transaction."""
-    if not any(map(is_outside, context.bodies)):
-        return
-    for body in context.bodies:
-        if is_outside(body) or body.kind not in STORING:
-            continue
-        for step in context.effects.graph.steps(body):
-            if is_outside(step.callee):
-                name = step.callee.name
-                yield diagnose(
-                    "A331",
-                    f"[outside] handler '{name}' is called inside a transaction: a rollback does"
-                    " not undo its effects",
-                    step.node,
-                    f"write `later {name}(…)`",
-                )
 
 
 # --- individual `later` and `cancel` statements ---------------------------------------------------

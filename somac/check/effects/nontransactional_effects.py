@@ -1,4 +1,4 @@
-"""Advice A311, A333 and A334: external effects that may survive a rollback or happen twice."""
+"""External effects that may survive a rollback or happen twice (A311, A331, A333 and A334)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
+from ...resolve.annotations.routes import EFFECTS
 from ...resolve.annotations.scale_settings import consistency_of, is_replicated
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import CallEdge
@@ -14,12 +15,13 @@ from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import internal_handlers, is_outside, job_calls
 from ...resolve.code.python_modules import ATTEMPT_PARAMETER, takes_attempt
 from ..context import CheckContext, diagnose
+from .jobs import STORING
 
 _NEEDS_TRANSACTION = Effect.CHANGES & ~Effect.IRREVOCABLE
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on transactions that send and write, and on jobs that send no idempotency key."""
+    """Report transactions that send and write, and jobs that send no idempotency key."""
     if not context.effects.in_bodies(context.bodies, Effect.SEND):
         return
     jobs = {id(call.callee.root): call.callee for call in job_calls(context.program) if call.callee}
@@ -60,13 +62,14 @@ def _in_transaction(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
     bodies = [one for one in reached if not is_outside(one)]
     if any(_is_strong(one.cell) for one in bodies):
         return  # covered by the more specific A311
-    sent = effects.in_bodies(bodies, Effect.SEND)
+    unaccepted = _unaccepted(body, context)
+    sent = effects.in_bodies([one for one in bodies if id(one.root) in unaccepted], Effect.SEND)
     if sent and effects.in_bodies(bodies, Effect.WRITE_DATA):
         yield _before_commit("A333", body, sent[0], None, "a rollback does not undo the call")
 
 
 def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on irrevocable calls in transactions on strong memory, which conflicts retry."""
+    """Report irrevocable calls in transactions on strong memory, which conflicts retry."""
     effects = context.effects
     if not effects.in_bodies(context.bodies, Effect.IRREVOCABLE):
         return
@@ -76,11 +79,47 @@ def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
     for body in _transactions(context):
         if id(body.root) in retried:
             reported = set()
+            unaccepted = _unaccepted(body, context)
             for one, call in effects.reached(body, Effect.IRREVOCABLE):
-                if one.name not in reported:
+                if one.name not in reported and id(one.body.root) in unaccepted:
                     reported.add(one.name)
                     only_reads = not effects.summary(body) & _NEEDS_TRANSACTION
                     yield _before_commit("A311", body, one, call, risk, only_reads)
+
+
+def check_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the direct calls of `[outside]` handlers whose effects a rollback would not undo."""
+    if not any(map(is_outside, context.bodies)):
+        return
+    effects = context.effects
+    for body in context.bodies:
+        if is_outside(body) or body.kind not in STORING or _accepts_effects(body):
+            continue
+        for step in effects.graph.steps(body):
+            if is_outside(step.callee) and effects.summary(step.callee) & Effect.IRREVOCABLE:
+                name = step.callee.name
+                message = (
+                    f"[outside] handler '{name}' is called inside a transaction: a rollback does"
+                    " not undo its effects"
+                )
+                fix = f"write `later {name}(…)`; {_acceptance(body)}"
+                yield diagnose("A331", message, step.node, fix)
+
+
+def _accepts_effects(body: Body) -> bool:
+    return body.handler is not None and EFFECTS in body.handler.annotations
+
+
+def _unaccepted(body: Body, context: CheckContext) -> set[int]:
+    """Return the ids of the code that `body` runs without passing a handler with `effects`."""
+    graph = context.effects.graph
+    reached = graph.reachable([body], lambda x: [] if _accepts_effects(x) else graph.callees(x))
+    return {id(one.root) for one in reached if not _accepts_effects(one)}
+
+
+def _acceptance(body: Body) -> str:
+    subject = f"'{body.name}'" if body.handler else "a handler that makes the call"
+    return f"if that does no harm, add `[{EFFECTS}]` to {subject}"
 
 
 def _is_strong(cell: n.Cell | None) -> bool:
@@ -105,7 +144,7 @@ def _before_commit(
     risk: str,
     only_reads: bool = False,
 ) -> Diagnostic:
-    """Return advice on the operation `one`, which `body` reaches directly or by `call`."""
+    """Return the error for the operation `one`, which `body` reaches directly or by `call`."""
     subject = f"handler '{body.name}'" if body.kind == "handler" else f"`{body.kind}`"
     span, via = one.node.site, ""
     if call is not None:
@@ -118,4 +157,4 @@ def _before_commit(
         fix = "this route writes nothing, so add `outside` to it: it then runs once per request"
     if one.effects & Effect.PYTHON:
         fix = f"mark the function `pure` if it has no side effects; otherwise {fix}"
-    return diagnose(code, f"{message}: {risk}", (call or one).node, fix)
+    return diagnose(code, f"{message}: {risk}", (call or one).node, f"{fix}; {_acceptance(body)}")

@@ -1,4 +1,4 @@
-"""Advice A343: syntax that has a different meaning in other languages.
+"""Syntax that has a different meaning in other languages.
 
 In Soma, `a // 2` contains a comment and `"${name}"` prints a dollar sign. Both may be intentional,
 so `soma fix` does not change them.
@@ -69,6 +69,5 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             if assigns:
                 made = f"{text} = {made}"
             message = f"`//` starts a comment, so this does not divide by {divisor}"
-            yield diagnose(
-                "A343", message, node, f"write `{made}`", "for integer division, use `idiv(a, b)`"
-            )
+            fix = f"write `{made}`; if it is a comment, write it in words"
+            yield diagnose("A342", message, node, fix, "for integer division, use `idiv(a, b)`")

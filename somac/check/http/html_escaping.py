@@ -10,11 +10,14 @@ from ...frontend.catalogue.builtins import Effect, builtins_marked, builtins_wit
 from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
 from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.diagnostics import Diagnostic, Severity
+from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
+from ...resolve.code.jobs import job_calls
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
 from ...resolve.web.html_contexts import UNWRITTEN, read_template
+from ...typecheck.model import Type
 from ..context import CheckContext, diagnose
 
 CLEAN, STORED, MIXED = range(3)
@@ -22,13 +25,16 @@ CLEAN, STORED, MIXED = range(3)
 page that the program generated. `MIXED`: client input, or stored data embedded in another string.
 """
 
-_NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
+_NUMBERS = frozenset({"Int", "Nat", "Float", "Decimal", "Bool", "Unit"})
+_FORMATS = ("Date", "DateTime", "UUID")
+_MOST_CALLERS = 3
+"""How many helpers a parameter is followed through. Beyond that, it counts as stored data."""
 _STATES = builtins_with(Effect.READ_STATE)  # these return state names from the source
 _HARMLESS = builtins_marked("escapes") | _STATES
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report errors in `markup` templates and advise on unescaped data in `html` calls."""
+    """Report errors in `markup` templates, and unescaped data in `html` calls."""
     for body in context.bodies:
         if body.native:
             continue
@@ -44,12 +50,12 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
                 elif len(node.args) == 1:
                     yield from _template(context, body, node.args[0])
         if pages:
-            yield from _advice(_TaintAnalysis(context, body), pages)
+            yield from _unescaped(_TaintAnalysis(context, body), pages)
 
 
 def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:
     if not isinstance(text, n.Str):
-        fix = 'use `markup("…")`, and insert trusted HTML with `{html(text)}`'
+        fix = 'use `markup("…")`, and insert trusted HTML with `{trusted_html(text)}`'
         yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
         return
     parts, problems = read_template(context.resolution.scopes(body).parts(text))
@@ -63,7 +69,7 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
             yield diagnose("A321", message, part.hole, fix)
 
 
-def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic]:
+def _unescaped(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic]:
     for page in pages:
         if origins.of(page) == MIXED:
             yield diagnose(
@@ -71,31 +77,47 @@ def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic
                 "request or stored data is inserted into this page unescaped, which allows script"
                 " injection",
                 origins.interpolation(page) or page,
-                'use `markup("…")`, which escapes interpolated values',
+                'use `markup("…")`, which escapes interpolated values; for HTML that is known to be'
+                " safe, write `trusted_html(…)`",
             )
 
 
 class _TaintAnalysis:
-    """Tracks the taint level of the values in one body."""
+    """Tracks the taint level of the values in one body. `callers` are being analysed already."""
 
-    def __init__(self, context: CheckContext, body: Body) -> None:
+    def __init__(self, context: CheckContext, body: Body, callers: tuple[int, ...] = ()) -> None:
         self.resolution = context.resolution
         self.body = body
         self.scopes = context.resolution.scopes(body)
         self.variables: dict[Var, int] = {}
-        handler = body.handler
-        called = CLEAN if handler is None else STORED if handler.name.startswith("_") else MIXED
-        declared = () if handler is None else handler.params
-        numbers = {p.name for p in declared if p.type is not None and p.type.name in _NUMBERS}
+        self._context = context
+        self._callers = (*callers, id(body.root))
         for var in self.scopes.function.variables:
-            if var.origin == "param" and var.name not in numbers:
-                self.variables[var] = called
+            if var.origin == "param" and body.handler is not None:
+                self.variables[var] = self._of_parameter(var.name)
         nodes = context.resolution.nodes(body)
         before = -1
         while before != sum(self.variables.values()):  # iterate to a fixed point
             before = sum(self.variables.values())
             for node in nodes:
                 self._record_assignment(node)
+
+    def _of_parameter(self, name: str) -> int:
+        """Return the taint level of a parameter. That of a helper is that of its arguments."""
+        program, body = self._context.program, self.body
+        others = (x for job in job_calls(program) for x in (job.callee, job.done, job.failed) if x)
+        if any(other.root is body.root for other in (*client_handlers(program), *others)):
+            return MIXED
+        if name not in body.params or len(self._callers) > _MOST_CALLERS:
+            return STORED
+        level, position = CLEAN, body.params.index(name)
+        for edge in self._context.effects.graph.callers(body):
+            if edge.kind != "call" or id(edge.caller.root) in self._callers:
+                level = max(level, STORED)
+            elif position < len(edge.args):
+                caller = _TaintAnalysis(self._context, edge.caller, self._callers)
+                level = max(level, caller.of(edge.args[position]))
+        return level
 
     def _record_assignment(self, node: n.Node) -> None:
         """Propagate taint to the variable that `node` binds or assigns, if any."""
@@ -115,6 +137,8 @@ class _TaintAnalysis:
 
     def of(self, node: n.Node) -> int:
         """Return the taint level of an expression."""
+        if all(map(self._is_harmless, self._context.types.of(node).options)):
+            return CLEAN
         if isinstance(node, n.Name):
             var = self.scopes.var(node)
             return CLEAN if var is None else self.variables.get(var, CLEAN)
@@ -133,6 +157,14 @@ class _TaintAnalysis:
         if isinstance(node, n.If | n.Match):
             below = below[1:]  # the condition does not flow into the result
         return max(map(self.of, below), default=CLEAN)
+
+    def _is_harmless(self, given: Type) -> bool:
+        """Return whether no value of a type is printed with a tag or a quote."""
+        if given.kind == "Variant":
+            variants = self._context.program.sums.get(given.name, {}).values()
+            return bool(variants) and all(variant.shape == "unit" for variant in variants)
+        has_format = given.kind == "String" and given.name in _FORMATS
+        return has_format or given.kind in _NUMBERS
 
     def interpolation(self, node: n.Node) -> n.Hole | None:
         """Return the first tainted interpolation of a string literal, or None."""

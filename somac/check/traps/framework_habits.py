@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -14,25 +15,31 @@ from .findings import builtin_uses, trap
 from .statements import tails
 
 _ERROR_STATUSES = range(400, 600)
+_END = re.compile(r"(^|_)(end|stop|until|upto|to|last|high|hi)($|_)")
 
 
 def check_framework_habits(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Report `return (body, 404)` in a route, and `take(limit) |> drop(offset)`."""
-    if body.handler and body.handler.routes:
+    # In a declared record, such as the result of a link checker, a status is data.
+    is_record = bool(context.types.declarations.result(body).name)
+    if body.handler and body.handler.routes and not is_record:
         returned = (node.value for node in context.nodes(body.root) if type(node) is n.Return)
         for result in (tail for value in (body.root, *returned) for tail in tails(value)):
             if (status := _status_in(result)) in _ERROR_STATUSES:
                 message = (
                     f"this {status} is a part of the body, and the status is that of a success"
                 )
-                yield trap("A517", message, result, f"write `fail({status}, …)`")
+                fix = f"write `fail({status}, …)`; if it is data, declare a record as the result"
+                yield trap("A517", message, result, fix)
     for use in builtin_uses(context, body):
         match use.node:
             case n.Call("drop", (n.Call("take", (_, n.Name() as limit)), n.Name() as offset)):
                 lets = (let for let in context.nodes(body.root) if isinstance(let, n.Let))
-                if not any(let.name == limit.name and offset in walk(let) for let in lets):
+                is_end = any(let.name == limit.name and offset in walk(let) for let in lets)
+                if not (is_end or _END.search(limit.name)):
                     message = "this drops from what `take` has left, so later pages are empty"
-                    yield trap("A517", message, use.node, "call `drop` first, and then `take`")
+                    fix = "call `drop` first, and then `take`; for two positions, use `slice`"
+                    yield trap("A517", message, use.node, fix)
 
 
 def _status_in(result: n.Node) -> int | None:

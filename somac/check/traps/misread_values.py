@@ -169,7 +169,8 @@ def _escaped_twice(use: BuiltinUse) -> Iterator[Diagnostic]:
                 yield trap("A502", message, text, 'write `markup("…")` here too')
             elif is_local and (tags := _string_with_tags(use, text)):
                 message = "the page escapes the tags in this string, and shows them as text"
-                yield trap("A502", message, tags, 'write `markup("…")` here too, without `join`')
+                fix = 'write `markup("…")` here too, without `join`; `to_string(…)` shows the tags'
+                yield trap("A502", message, tags, fix)
 
 
 def _string_with_tags(use: BuiltinUse, value: n.Node) -> n.Str | None:

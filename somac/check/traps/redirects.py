@@ -22,7 +22,10 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
             addresses = _unchecked_addresses(use)
             if addresses and any(HostFlow(context).reaches(body, to) for to in addresses):
                 message = "a client can choose the site to which this redirects"
-                fix = 'write `redirect(…, "/")`, which uses "/" for an address on another site'
+                fix = (
+                    'write `redirect(…, "/")`, which uses "/" for an address on another site; if'
+                    " you have checked it against a list of your own, wrap it in `external_url(…)`"
+                )
                 # No edit: it would break a redirect to another site that the program has checked.
                 yield trap("A496", message, use.node, fix)
 

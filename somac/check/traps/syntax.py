@@ -92,9 +92,8 @@ def _name_in_braces(node: n.Lambda | n.Arm) -> Iterator[Diagnostic]:
 
 def _percent(node: n.Percent) -> Iterator[Diagnostic]:
     number, fraction = number_text(node.value), number_text(node.value / 100)
-    edit = Edit(node.span.start, node.span.end, number)
     message = f"`{node.text}` is {number}, not {fraction}"
-    yield trap("A430", message, node, f"write `{fraction}` or `{number}`", edit)
+    yield trap("A430", message, node, f"write `{fraction}` or `{number}`")
 
 
 def _repeated(entries: Iterable[tuple[Hashable, str, n.Node]]) -> Iterator[Diagnostic]:

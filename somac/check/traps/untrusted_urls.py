@@ -47,7 +47,10 @@ def check_untrusted_urls(context: CheckContext) -> Iterator[Diagnostic]:
         if entry is None or flow.has_option(request):
             continue
         message = f"a client of '{entry.name}' can choose the host to which this sends a request"
-        fix = "call `http_request` with `untrusted: true`, which reaches only public addresses"
+        fix = (
+            "call `http_request` with `untrusted: true`, which reaches only public addresses; if"
+            " you have checked the host against a list of your own, write `untrusted: false`"
+        )
         # No edit: it would break a request to an internal host that the program has checked.
         yield trap("A520", message, request.node, fix)
 

@@ -152,7 +152,7 @@ def _unstored_copy(context: CheckContext, body: Body, copy: n.Call) -> Iterator[
     later = (node for node in context.resolution.nodes(body) if node.span.end > start)
     if _is_row(context, body, row) and not combined(effects.within(body, later)) & Effect.CHANGES:
         message = f"this changes a copy of `{row.span.text}`, which is not stored afterwards"
-        yield trap("A512", message, copy, "store it with `set`")
+        yield trap("A512", message, copy, "store it with `set`; for a preview, use a new variable")
 
 
 def _is_mask(value: n.Node) -> bool:

@@ -1,6 +1,7 @@
 """Times that meet a number of another unit, money or text. `typecheck/units.py` infers the units.
 
-Seconds from `now()` among milliseconds are A450, and every other finding is A516.
+Seconds from `now()` among milliseconds are A450, and other mismatches A516. A duration that is
+shown without a unit may be meant, so A518 is advice.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ from ..storage.slot_properties import TIMES as TIME_PROPERTIES
 
 _WRONG_CLOCK = "A450"
 _MISMATCH = "A516"
+_NO_UNIT = "A518"
 _SAME_UNIT = frozenset({"+", "-", *COMPARISONS})
 _TAKE_MILLISECONDS = builtins_marked("milliseconds")
 _TAKE_COUNTS = ("add_days", "add_months", "range")  # as their second argument
@@ -105,10 +107,10 @@ def _given_as_duration(node: n.Node, given: Quantity, use: str) -> Diagnostic:
     return diagnose(_MISMATCH, f"{use} milliseconds, but this is {given}", node, fix)
 
 
-def _used_as_count(node: n.Node, use: str, period: str) -> Diagnostic:
+def _used_as_count(node: n.Node, use: str, period: str, code: str = _MISMATCH) -> Diagnostic:
     message = f"this duration is in milliseconds, but {use}"
     fix = f"divide it by the unit that you want: `idiv({node.span.text}, {_literal(period)})`"
-    return diagnose(_MISMATCH, message, node, fix)
+    return diagnose(code, message, node, fix)
 
 
 class _Uses:
@@ -299,7 +301,7 @@ class _Uses:
             for value in filter(self._duration, args[3::2]):
                 yield _used_as_count(value, "a header counts seconds", "seconds")
         elif name == "to_string" and not self._body.is_test and self._duration(args[0]):
-            yield _used_as_count(args[0], "it becomes text without a unit", "seconds")
+            yield _used_as_count(args[0], "it becomes text without a unit", "seconds", _NO_UNIT)
         elif name == "advance_clock":
             yield from self._needs_duration(args[0], f"`{name}` takes")
         elif pause := (args[0] if name == "sleep" else _timeout(call)):
@@ -356,9 +358,10 @@ class _Uses:
         for part in text.parts:
             value = part.expr if isinstance(part, n.Hole) else None
             if value and (known := self._duration(value)):
-                use = "the text does not say so"
-                named = named_quantity(words) or known
-                yield _used_as_count(value, use, named.period or "seconds")
+                named = named_quantity(words)
+                period = (named or known).period or "seconds"
+                code = _MISMATCH if named else _NO_UNIT
+                yield _used_as_count(value, "the text does not say so", period, code)
 
 
 def _timeout(call: n.Call) -> n.Node | None:

@@ -18,7 +18,7 @@ from ...frontend.program import Program
 from ...resolve.code.python_modules import folder_of, own_files
 from ...resolve.code.scenario_helpers import without_helpers
 from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
-from ..pipeline.compile_pipeline import CompilationUnit, read_runnable, static_folder
+from ..pipeline.compile_pipeline import CompilationUnit, read, static_folder
 from ..pipeline.module_cache import Memo, module_cache
 from ..pipeline.result_cache import load_bytes, store_bytes
 
@@ -44,7 +44,7 @@ def build_package(
     from .build_verification import report_verification, verification_of
 
     with progress("building"):
-        unit = read_runnable(path)
+        unit = read(path)
         findings = None if unit is None else _checked(unit)
         if unit is None or findings is None or _report_missing_frontend(unit):
             return 1
@@ -53,7 +53,7 @@ def build_package(
             return 1
         with progress("building: verifying"), gc_paused():
             verified = verification_of(unit, verify)
-        if report_verification(unit.program, verified):
+        if report_verification(verified):
             return 1
         name, files = _files(unit, findings, verified, package, shared, with_compiler, backend)
         try:

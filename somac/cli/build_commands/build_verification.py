@@ -107,27 +107,42 @@ def _unproved(verified: Summary) -> list[str]:
     return [rule["demand"] for rule in verified.get("rules", ()) if "proof" in rule]
 
 
-def report_verification(program: Program, verified: Summary) -> bool:
-    """Print each known failure, and return whether a missing proof must stop the build."""
-    failures = list(dict.fromkeys(_failures(verified)))
-    if not (verified["passed"] or failures or _unproved(verified)):
-        failures.append("a check of a state machine fails")
-    for failure in failures:
+def report_verification(verified: Summary) -> bool:
+    """Print each known failure, and return whether a violation or a missing proof stops the build."""
+    violations = list(dict.fromkeys(_violations(verified)))
+    undecided = list(dict.fromkeys(_undecided(verified)))
+    unproved = _unproved(verified)
+    if not (verified["passed"] or violations or undecided or unproved):
+        violations.append("a check of a state machine fails")
+    for failure in undecided:
         print_stderr(f"warning: {failure}; run `soma verify` for the details")
-    for name in _unproved(verified):
+    for violation in violations:
+        print_error(f"{violation}; run `soma verify` for the details")
+    for name in unproved:
         subject = name if '"' in name else f'"{name}"'  # Quotes do not nest.
         message = f"{subject} requires a proof and has none; run `soma verify` for the reason"
         print_error(message)
-    return bool(_unproved(verified))
+    if violations or unproved:
+        print_stderr("nothing was built")
+    return bool(violations or unproved)
 
 
-def _failures(verified: Summary) -> Iterator[str]:
-    yield from (f"nothing was verified: {mistake}" for mistake in verified["mistakes"])
+def _violations(verified: Summary) -> Iterator[str]:
     for verdict in verified["properties"]:
-        if not verdict["passed"]:
-            yield f"{verdict['verdict']}: {verdict['property']} in {verdict['machine']}"
+        if verdict["verdict"] == VIOLATED:
+            yield f"{VIOLATED}: {verdict['property']} in {verdict['machine']}"
     for rule in verified.get("rules", ()):
-        if rule["verdict"] == "violated" or not (rule["passed"] or "proof" in rule):
-            yield f"{rule['verdict']}: {rule['demand']}"
+        if rule["verdict"] == VIOLATED:
+            yield f"{VIOLATED}: {rule['demand']}"
     for model in (*verified.get("replicas", ()), *verified.get("cluster", ())):
         yield from (check["message"] for check in model["checks"] if check["status"] == "fail")
+
+
+def _undecided(verified: Summary) -> Iterator[str]:
+    yield from (f"nothing was verified: {mistake}" for mistake in verified["mistakes"])
+    for verdict in verified["properties"]:
+        if not verdict["passed"] and verdict["verdict"] != VIOLATED:
+            yield f"{verdict['verdict']}: {verdict['property']} in {verdict['machine']}"
+    for rule in verified.get("rules", ()):
+        if not (rule["passed"] or "proof" in rule or rule["verdict"] == VIOLATED):
+            yield f"{rule['verdict']}: {rule['demand']}"

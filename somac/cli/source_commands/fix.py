@@ -5,20 +5,21 @@ from __future__ import annotations
 import json
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from ...autofix import Fix, apply_edits, find_fixes, token_fixes
 from ...frontend.diagnostics import Severity
-from ...load import load, os_message, read_source
+from ...load import os_message, read_source
 from ...manifest import load_manifest
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stdout, report_diagnostics
-from .check import check_program
+from .check import check_outcome, check_program
 from .folder_programs import FolderPrograms
 from .project_fixes import fix_project, keep_digests, programs_with_migrations
 
 
 def fix_program(path: str, as_json: bool) -> int:
-    """Run `soma fix FILE [--json]`. Return 1 if it cannot fix the file, 0 even if errors remain."""
+    """Run `soma fix FILE [--json]`. Return 1 if it cannot fix the file, or if errors remain."""
     return with_deep_stack(partial(_fix, path, as_json))
 
 
@@ -29,7 +30,7 @@ def _fix(path: str, as_json: bool) -> int:
         print_error(f"cannot read '{path}': {os_message(error)}")
         return 1
     errors = [d for d in load_manifest(path)[1] if d.severity is Severity.ERROR]
-    if report_diagnostics(errors):  # such as an older edition, whose code a fix would misread
+    if report_diagnostics(errors):  # with an older edition, a fix would misread the code
         return 1
     folder, main = FolderPrograms(Path(path)), Path(path).resolve()
     originals = programs_with_migrations(folder)
@@ -55,34 +56,28 @@ def _fix(path: str, as_json: bool) -> int:
     except OSError as error:
         print_error(f"cannot write '{error.filename or path}': {os_message(error)}")
         return 1
-    if as_json:
-        print_stdout(json_report(fixes, path))
-    else:
-        _print_fixes(fixes, path)
-    return 0
+    if not as_json:
+        _print_fixes(fixes)
+        return check_program(path)
+    report = json_report(fixes, path)
+    print_stdout(json.dumps(report, indent=2, ensure_ascii=False))
+    return 0 if report["remaining"]["passed"] else 1
 
 
-def _print_fixes(fixes: tuple[Fix, ...], path: str) -> None:
+def _print_fixes(fixes: tuple[Fix, ...]) -> None:
     for fix in fixes:
         print_stdout(f"✓ {fix.message}")
     if fixes:
         print_stdout(f"✓ {len(fixes)} fix(es) applied, re-checking...")
     else:
         print_stdout("✓ nothing to fix, checking...")
-    check_program(path)
 
 
-def json_report(fixes: tuple[Fix, ...], path: str) -> str:
-    """Return the applied fixes and the remaining diagnostics as indented JSON."""
-    from ...check import check
-    from ...check.report import json_report as check_report
-
-    program = load(path).program
-    left = check(program, load_manifest(path)[0]) if program is not None else ()
-    remaining = json.loads(check_report(left))
-    report = {
+def json_report(fixes: tuple[Fix, ...], path: str) -> dict[str, Any]:
+    """Return the applied fixes, and what `soma check --json` reports afterwards."""
+    outcome, _ = check_outcome(path, as_json=True)
+    return {
         "applied": len(fixes),
         "fixes": [{"kind": f.kind, "line": f.line, "message": f.message} for f in fixes],
-        "remaining": remaining,
+        "remaining": json.loads(outcome.parts[0][0]),
     }
-    return json.dumps(report, indent=2, ensure_ascii=False)

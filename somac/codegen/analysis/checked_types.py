@@ -39,7 +39,8 @@ class CheckedTypes:
         self._enforced = validated and self.types.are_enforced
         # Markup passes for a String, but is no `str`.
         names = {call.name for routine in routines for call in calls(routine.nodes)}
-        self._provable = {INT, FLOAT, BOOL, LIST} | (set() if "markup" in names else {STRING})
+        has_markup = not names.isdisjoint(("markup", "trusted_html"))
+        self._provable = {INT, FLOAT, BOOL, LIST} | (set() if has_markup else {STRING})
 
     @property
     def assumptions(self) -> tuple[bool, bool, set[str]]:

@@ -190,6 +190,7 @@ _MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
     "response": _response,
     "html": _html,
     "markup": lambda args: "200 text/html",
+    "trusted_html": lambda args: "200 text/html",
     "redirect": lambda args: "302",
     "sse": lambda args: _STREAM,
     "sse_progress": lambda args: _STREAM,

@@ -23,8 +23,6 @@ _CALL = re.compile(
     re.DOTALL,
 )
 
-_OUTCOMES_OF_0_1 = ", without answers"
-"""The end of the titles of version 0.1 for steps whose requests fail."""
 
 # The kinds of draw, as a report names them.
 HTTP = "HTTP responses"
@@ -166,15 +164,6 @@ class TraceEvent(Frozen):
 def starts_from_test(steps: Sequence[TraceEvent]) -> bool:
     """Return whether a trace starts from a test's data, which clients may be unable to store."""
     return bool(steps) and steps[0].is_test_data
-
-
-def current_title(title: str) -> str:
-    """Return a title that may be from a released version in its current form."""
-    title = re.sub(r"^the stored call of ", "the job ", title)
-    title = re.sub(
-        r"^(\w+) hears of what (\w+) has written", r"\1 receives the writes of \2", title
-    )
-    return with_uuids(title.removesuffix(_OUTCOMES_OF_0_1))
 
 
 def parse_call(title: str) -> TraceEvent | None:

@@ -83,6 +83,9 @@ routes#routes
 routes#get-routes-with-effects
     effects                 GET_ROUTE      it may write
 
+outgoing-requests#requests-in-a-transaction
+    effects                 HANDLER        its external calls may be repeated, or outlive a rollback
+
 routes#parameters-and-validation
     query                   PARAMETER      comes from the query string
     header("If-Match")      PARAMETER      comes from a header

@@ -361,6 +361,10 @@ sse(event: as Text…) -> Response
     -     --C-- ---
 markup(page: as String) -> Any
     -     --C-- --- late escapes
+trusted_html(text: String) -> Any
+    -     --C-- --- late escapes
+external_url(address: String) -> String
+    -     --C-- --- late
 stream_csv(rows: List<Map | String>, filename: String?) -> Response
     -     ----- --- ENVIRONMENT late serializes
 stream_jsonl(rows: List, filename: String?) -> Response

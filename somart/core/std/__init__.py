@@ -185,6 +185,7 @@ from .texts.markup import (
     in_text,
     markup,
     optional_attribute,
+    trusted_html,
 )
 from .texts.regular_expressions import (
     regex_count,
@@ -217,7 +218,7 @@ from .texts.strings import (
 )
 from .texts.strings import len_ as len
 from .texts.text_format import format_number, normalize
-from .texts.url_encoding import url_decode, url_encode
+from .texts.url_encoding import external_url, url_decode, url_encode
 from .texts.word_count import word_count
 from .times.clock import format_date, now, now_ms, sleep, today
 from .times.dates import (

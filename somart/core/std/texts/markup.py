@@ -34,6 +34,11 @@ def markup(html: str) -> Value:
     return markup_of(html)
 
 
+def trusted_html(html: Value, *_: Value) -> Value:
+    """Return a String as markup, without escaping it."""
+    return markup_of(text(html))
+
+
 def in_text(value: Value) -> str:
     """Render a value between tags.
 

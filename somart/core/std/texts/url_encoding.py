@@ -1,4 +1,4 @@
-"""The builtins `url_encode` and `url_decode`."""
+"""The builtins for URLs."""
 
 from __future__ import annotations
 
@@ -26,6 +26,11 @@ def _component(value: Value) -> str:
         return quote(value if type(value) is bytes else text(value), safe="")
     except UnicodeEncodeError:
         raise invalid_value("url_encode: the String is not valid Unicode") from None
+
+
+def external_url(address: Value, *_: Value) -> str:
+    """Return the address. The call only tells the compiler that it may lead to any site."""
+    return text(address)
 
 
 def url_decode(value: Value, *_: Value) -> str:
