@@ -26,7 +26,7 @@ ADVICE = frozenset(
         # Cost
         *("A166", "A470", "W299", "W420", "W421", "W423", "W424", "W425"),
         # Style
-        *("A304", "A343", "A438", "A464", "A466", "A483", "A485", "A518"),
+        *("A304", "A343", "A438", "A466", "A483", "A485", "A518"),
         *("W035", "W036", "W038", "W122", "W125", "W141", "W432", "W434", "W445", "W447"),
         # Failures that are visible when they happen
         *("A330", "A334", "A350", "A352"),
@@ -34,7 +34,10 @@ ADVICE = frozenset(
         *("W282", "W283", "W286"),
     }
 )
-"""The codes of the warnings. Whatever can give a wrong result, lose data or leak is an error."""
+"""The codes of the warnings. Whatever can give a wrong result, lose data or leak is an error.
+
+Each entry in `check/diagnostics.md` says why its code cannot.
+"""
 
 
 def severity_of(code: str) -> Severity:

@@ -111,7 +111,7 @@ def forms_without_routes(program: Program) -> Iterator[Diagnostic]:
 
 
 def ambiguous_body(program: Program, handler: n.Handler) -> Iterator[Diagnostic]:
-    """Warn of an untyped parameter that receives either the body or one of its fields."""
+    """Report an untyped parameter that receives either the body or one of its fields."""
     route, sources = handler.routes[0], parameter_sources(program, handler)
     if route.method == "GET" or EMBED in handler.annotations:
         return

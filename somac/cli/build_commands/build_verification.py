@@ -108,7 +108,7 @@ def _unproved(verified: Summary) -> list[str]:
 
 
 def report_verification(verified: Summary) -> bool:
-    """Print each known failure, and return whether a violation or a missing proof stops the build."""
+    """Print each known failure, and return whether the build must stop."""
     violations = list(dict.fromkeys(_violations(verified)))
     undecided = list(dict.fromkeys(_undecided(verified)))
     unproved = _unproved(verified)

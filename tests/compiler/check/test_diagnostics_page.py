@@ -8,6 +8,7 @@ import pytest
 
 from somac.check.codes import CODES, PAGE
 from somac.frontend.base import limits
+from somac.frontend.diagnostics import ADVICE
 from somac.load import load_text
 
 LIMITS = {
@@ -32,6 +33,10 @@ def test_every_code_has_a_title_and_an_explanation() -> None:
         assert info.title
         assert info.explanation.endswith(".")
         assert "```" not in info.explanation, f"{info.code} has a malformed example"
+
+
+def test_the_page_says_why_each_piece_of_advice_is_no_error() -> None:
+    assert {code for code, info in CODES.items() if "This is advice: " in info.explanation} == ADVICE
 
 
 @pytest.mark.parametrize("code", LIMITS)
