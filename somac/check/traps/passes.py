@@ -81,9 +81,9 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     """Omit the type errors of each body that calls a builtin in place of a handler.
 
     They describe the builtin's parameters and result, and would hide the error about the call.
-    Also omit the advice on units from each line with an error, such as that of `t + 2hours`.
+    Also omit the findings on units from each line with another error, such as that of `t + 2hours`.
     """
-    errors = {_line(d) for d in diagnostics if d.severity is Severity.ERROR}
+    errors = {_line(d) for d in diagnostics if d.severity is Severity.ERROR and d.code != "A516"}
     diagnostics = [d for d in diagnostics if d.code != "A516" or _line(d) not in errors]
     if not context.types.mismatches:
         return diagnostics
