@@ -214,15 +214,16 @@ class Declarations:
     def result_ref(self, body: Body) -> n.TypeRef | None:
         """Return the declaration of a handler's result type, if it has one.
 
-        The face declares it for a handler without `->`, unless that only performs a command, as
-        `book_trade` does in the paper. Such a handler returns `()`.
+        The face declares it for a handler without `->`. An untyped Map does not apply to one that
+        only performs a command, as `book_trade` does in the paper. Clients get its `()` as `{}`.
         """
         if body.handler is None:
             return None
         if body.handler.returns is not None:
             return body.handler.returns
         in_face = self._signals.get((id(body.cell), body.name))
-        return None if in_face is None or self._is_command(body) else in_face
+        is_untyped_map = in_face is not None and in_face.name == "Map" and not in_face.args
+        return None if is_untyped_map and self._is_command(body) else in_face
 
     def _is_command(self, body: Body) -> bool:
         """Return whether a handler ends in a write without a value, and has no `return`."""

@@ -111,8 +111,8 @@ def _private_slots(context: CheckContext) -> Iterator[Diagnostic]:
     program, marker = context.program, n.Property(PRIVATE)
     slots = (slot for owners in program.slots.values() for _, slot in owners)
     private = {id(slot) for slot in slots if marker in slot.properties}
-    if not private or any(cell.name == PRIVATE for cell in program.all_cells):
-        return  # a `cell property private` is the program's own
+    if not private:
+        return
     for body in (one for one in context.bodies if one.cell.kind != "test" and one.kind != "rule"):
         for node, owner, slot in _members_used(context, body):
             if id(slot) in private and owner is not body.cell:

@@ -1,4 +1,4 @@
-"""`soma new` and `soma init`: create a project."""
+"""`soma new`: creates a project."""
 
 from __future__ import annotations
 
@@ -140,8 +140,6 @@ def _with_title(template: str, folder: Path) -> str:
     title = "".join(c if c.isprintable() else " " for c in folder.resolve().name)
     return template.replace("{title}", title)
 
-
-# --- soma init ------------------------------------------------------------------------------------
 
 MANIFEST = """\
 [package]

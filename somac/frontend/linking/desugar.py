@@ -1,6 +1,6 @@
 """The passes that turn the parsed files into the program that later phases see.
 
-The formatter and `soma ast` work on single files before this step, and so keep what was written.
+The formatter works on single files before this step, and so keeps what was written.
 """
 
 from __future__ import annotations

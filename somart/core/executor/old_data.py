@@ -19,6 +19,7 @@ from .schema_tables import KEY, OWN_SCHEMA, kind_of_table
 if TYPE_CHECKING:
     from ..backends.sqlite.closed_directory import ClosedDirectory
     from ..backends.sqlite.engine import StandaloneEngine
+    from ..protocols.wire.handshake import Hello
     from ..storage.interface import Store
     from ..txn.program import ProgramSpec
 
@@ -31,10 +32,24 @@ class UnconfirmedData(SomaError):
         super().__init__(
             f"the stored data was written by a program {writer}, whose code may mean something"
             " else now. Upgrade the program with `soma fix` of Soma 0.8.0, and confirm that with"
-            f' `edition = "{EDITION}"` under [package] in soma.toml, which can go after one start'
+            f' `edition = "{EDITION}"` under [package] in soma.toml'
             " (see `soma explain upgrading`). Nothing was changed; in development, --fresh archives"
             " the stored data"
         )
+
+
+def unconfirmed_peer(spec: ProgramSpec, peer: Hello) -> str:
+    """Return why a member must not exchange rows with `peer`, or "".
+
+    Soma 0.8 does not tell its program's edition, and `eventual` rows arrive without a schema.
+    """
+    if peer.release or spec.states_edition:
+        return ""
+    return (
+        f"'{peer.id}' runs Soma 0.8, where this program may mean something else: keep"
+        f' `edition = "{EDITION}"` under [package] in soma.toml until all nodes are upgraded'
+        " (see `soma explain upgrading`)"
+    )
 
 
 def check_store(spec: ProgramSpec, store: Store) -> list[str]:

@@ -58,14 +58,17 @@ NEW = (
 )
 
 
+STATED_EDITION = MANIFEST.replace("[package]", '[package]\nedition = "2028"')
+
+
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(OLD, tmp_path_factory.mktemp("old"))
+    return build(OLD, tmp_path_factory.mktemp("old"), manifest=STATED_EDITION)
 
 
 @pytest.fixture(scope="module")
 def new(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(NEW, tmp_path_factory.mktemp("new"))
+    return build(NEW, tmp_path_factory.mktemp("new"), manifest=STATED_EDITION)
 
 
 def released(version: str, tmp_path: Path) -> Path:
@@ -228,6 +231,18 @@ def test_a_node_of_0_6_cannot_write_to_an_upgraded_database(
 
         wait_until(is_rejected, "its commit fails")
         assert current.get("/get/a") == {"result": 0}
+
+
+@pytest.mark.slow
+def test_a_node_of_0_8_is_rejected_unless_the_edition_is_stated(tmp_path: Path) -> None:
+    with Cluster(build(OLD, tmp_path / "built"), tmp_path) as cluster:
+        outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
+        outdated.package = released("0.8.0", tmp_path)
+        outdated.start()
+        outdated.wait_ready()
+        current.start("--join", outdated.bus)
+        wait_until(lambda: 'keep `edition = "2028"`' in current.log, "the current node says why")
+        assert not current.is_ready()
 
 
 @pytest.mark.slow

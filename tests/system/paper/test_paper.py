@@ -56,6 +56,15 @@ def test_the_listing_of_section_2_1_is_rejected(soma_on):
     assert "shard 'data' uses [ephemeral] but scale declares consistency: strong" in done.output
 
 
+def test_only_an_untyped_map_is_satisfied_by_a_write(soma_on):
+    source = """cell A {
+        face { signal add(key: String) -> Int }
+        memory { counts: Map<String, Int> [persistent] }
+        on add(key: String) { counts.set(key, 1) }
+    }"""
+    assert "expected Int, got ()" in soma_on(source, "check").output
+
+
 def test_a_wrong_result_still_violates_the_face(soma_on):
     wrong = PRICING.replace("trades.set(data.id, data) }", 'trades.set(data.id, data)  "done" }')
     done = soma_on(wrong, "check")
