@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..backends.placement import SCHEMA
+from ..backends.sqlite.engine import StandaloneEngine
 from ..errors import SomaError
 from ..model.stored_types import EDITION
 from .schema_tables import KEY, OWN_SCHEMA, kind_of_table
 
 if TYPE_CHECKING:
     from ..backends.sqlite.closed_directory import ClosedDirectory
-    from ..backends.sqlite.engine import StandaloneEngine
     from ..protocols.wire.handshake import Hello
     from ..storage.interface import Store
     from ..txn.program import ProgramSpec
@@ -54,7 +54,9 @@ def unconfirmed_peer(spec: ProgramSpec, peer: Hello) -> str:
 
 def check_store(spec: ProgramSpec, store: Store) -> list[str]:
     """Do what `check_directory` does for the directory that a store is about to open."""
-    local: StandaloneEngine = getattr(store, "local", store)  # type: ignore[arg-type]
+    local = getattr(store, "local", store)
+    if not isinstance(local, StandaloneEngine):
+        return []
     durable = [table.name for table in local.stored()]
     if local.data_dir is None or local.database is not None or not durable:
         return []
