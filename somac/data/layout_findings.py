@@ -72,6 +72,7 @@ def property_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the changed properties of slots. One that is not known to be safe needs downtime."""
     for _, table, old, new in _declarations(versions):
         changed = {*old.properties} ^ {*new.properties}
+        changed.discard("persistent")  # Soma 0.8 has recorded it only where it was written
         before, after = _retention(old), _retention(new)
         if before is not None and after is not None:
             changed = {prop for prop in changed if not _VERSIONED.fullmatch(prop)}

@@ -14,6 +14,7 @@ from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.declarations.settings import setting_text
 from ..frontend.program import Program, handlers_of, sections
 from ..manifest import Manifest
@@ -25,6 +26,8 @@ from ..resolve.annotations.scale_settings import (
     size_in_bytes,
 )
 from ..resolve.annotations.slot_annotations import slot_annotations
+from ..resolve.code.bodies import all_bodies
+from ..resolve.code.effects import effects_of
 
 PRE_STOP_SECONDS = 5
 """How long a pod serves before it gets SIGTERM. Kubernetes counts this towards the grace period."""
@@ -215,13 +218,23 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
             if is_shared_slot(program, cell, slot):
                 encrypted |= annotations.encrypted
             elif annotations.persistent:
-                remedy = "remove `local`" if annotations.local else "give its cell `scale`"
                 raise ValueError(
                     f"slot '{cell.name}.{slot.name}' is stored on a node's disk, and stateless "
-                    f"nodes have none: {remedy}, or make it [ephemeral]"
+                    "nodes have none: remove `local`, or make it [ephemeral]"
                 )
+        is_local = cell.kind == "cell" and not is_shared(program, cell)
+        if is_local and _has_states_or_jobs(program, cell):
+            raise ValueError(
+                f"the states and jobs of cell '{cell.name}' are stored on a node's disk, and "
+                "stateless nodes have none: remove `local`"
+            )
     facts = replace(facts, postgres=True, encrypted=encrypted)
     return replace(facts, memory_bytes=facts.workers * facts.memory_bytes)
+
+
+def _has_states_or_jobs(program: Program, cell: n.Cell) -> bool:
+    enqueues = effects_of(program).in_bodies(all_bodies(cell), Effect.ENQUEUE)
+    return bool(sections(cell, n.Machine) or enqueues)
 
 
 def backend_conflict(program: Program, manifest: Manifest, backend: str) -> str | None:

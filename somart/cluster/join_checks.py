@@ -72,7 +72,23 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
     if brought.never_admitted:  # never admitted, so it may found its own cluster
         brought.forget_cluster()
     _validate_scale(spec, brought, log)
+    if brought.member and replicas_of(spec) <= 1:  # with more, the compiler has checked this
+        _reject_unshared_cells(spec)
     _end_outdated_cluster(spec, brought)
+
+
+def _reject_unshared_cells(spec: ProgramSpec) -> None:
+    """Raise BootError if a cell's data would differ from node to node without being `local`."""
+    for cell in spec.all_cells:
+        if cell.soma_kind != "cell" or cell.soma_scale is not None or cell.soma_local:
+            continue
+        has_slots = any(slot.shared for slot in cell.soma_slots.values())
+        if has_slots or cell.soma_machines or cell.soma_stores:
+            raise BootError(
+                "this node belongs to a cluster, in which each node would have its own data of "
+                f"cell '{cell.soma_name}': share it with `scale`. If each node should have its "
+                f"own, declare it `cell {cell.soma_name} [local]`"
+            )
 
 
 def _end_outdated_cluster(spec: ProgramSpec, data: DataPreflight) -> None:

@@ -26,8 +26,8 @@ MISSING = {
         "cluster into an empty directory"
     ),
     "postgres": (
-        "this package cannot use PostgreSQL: add `scale { replicas: 1 }` to the cells with "
-        "persistent memory, and rebuild it with `--backend postgres` or without `--backend`"
+        "this package cannot use PostgreSQL: remove `local` from the cells that it should store, "
+        "and rebuild it with `--backend postgres` or without `--backend`"
     ),
     "data_commands": (
         "this package has no compiler and cannot import data: build it with `soma build --eval`"

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Container, Iterator
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,6 +12,7 @@ from ..core.backends.placement import (
     cell_counters,
     database_scale,
     database_tables_of,
+    has_durable_data,
     row_tables_of,
 )
 from ..core.backends.sqlite.closed_directory import closed_directory
@@ -20,6 +20,7 @@ from ..core.backends.sqlite.database import DATABASE
 from ..core.errors import SomaError
 from ..core.model.slot_properties import rules_of
 from ..core.node.database_url import VARIABLE
+from ..core.txn.outbox.job_outbox import OUTBOX
 
 if TYPE_CHECKING:
     from ..core.txn.cell import Cell
@@ -29,8 +30,9 @@ _SCALE = "scale { replicas: 1 }"
 
 
 def check_program(spec: ProgramSpec) -> None:
-    """Raise SomaError if the program has durable data that would silently stay on one node."""
-    if problems := list(_problems(spec)):
+    """Raise SomaError if the program has a migration that would miss the rows of some nodes."""
+    shared = (cell for cell in _cells(spec) if database_scale(cell) is not None)
+    if problems := [problem for cell in shared for problem in _local_migrations(cell)]:
         raise SomaError("this program cannot run on PostgreSQL: " + "; ".join(problems))
 
 
@@ -45,10 +47,19 @@ def require_driver() -> None:
         ) from None
 
 
-def local_slots(spec: ProgramSpec) -> list[str]:
-    """Return the persistent slots that say `local`. Only they need a data directory."""
-    slots = ((cell, *slot) for cell in _cells(spec) for slot in _persistent_slots(cell))
-    return [f"{cell.soma_path}.{name}" for cell, name, is_local in slots if is_local]
+def local_data(spec: ProgramSpec) -> list[str]:
+    """Describe the durable data that is `local`. Only it needs a data directory."""
+    parts = []
+    for cell in _cells(spec):
+        path = cell.soma_path
+        parts += [f"slot '{path}.{name}'" for name in _local_slots(cell)]
+        if database_scale(cell) is None:
+            parts += [f"state machine '{path}.{name}'" for name in cell.soma_machines]
+            if cell.soma_stores:
+                parts.append(f"the job queue of '{path}'")
+            if cell.soma_streams and any(map(has_durable_data, spec.all_cells)):
+                parts.append(f"the progress streams of '{path}'")
+    return parts
 
 
 def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[str]:
@@ -79,64 +90,69 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
             )
 
 
-def rows_left_on_disk(spec: ProgramSpec, folder: Path) -> Iterator[str]:
-    """Warn of the rows in a data directory that a node on PostgreSQL does not read.
+def inspect_directory(
+    spec: ProgramSpec, folder: Path, log: Callable[[str], None]
+) -> dict[str, int]:
+    """Return the last ids of the counters that were local and are now in the database.
 
-    They are those of an embedded node or a restored backup, or of slots that used to be `local`.
+    Raises SomaError if the database would hide rows that were local.
     """
     if not (folder / DATABASE).exists():
-        return
+        return {}
     shared = database_tables_of(spec)
     tables = [name for cell in _cells(spec) for name in row_tables_of(cell) if name in shared]
-    with suppress(SomaError), closed_directory(folder) as directory:  # a worker may have it open
-        if directory.count(SCHEMA):
-            yield (
-                f"warning: this node reads and writes PostgreSQL, and not the shared slots in "
-                f"'{folder}'. To serve that directory, such as a restored backup, unset {VARIABLE} "
-                "and omit --database"
-            )
-            return
-        counts = {name: directory.count(name) for name in tables}
-        if listed := ", ".join(f"{name}: {count}" for name, count in counts.items() if count):
-            yield (
-                f"warning: this node's own rows ({listed}) are not in the database, which now "
-                f"holds these tables. To keep them, serve '{folder}' without --database, and use "
-                "`soma export` and `soma import`"
-            )
+    counters = [name for cell in _cells(spec) for name in cell_counters(cell) if name in shared]
+    try:
+        with closed_directory(folder) as directory:
+            if directory.count(SCHEMA):
+                log(
+                    "warning: this node reads and writes PostgreSQL, and not the shared slots in "
+                    f"'{folder}'. To serve that directory, such as a restored backup, unset "
+                    f"{VARIABLE} and omit --database"
+                )
+                return {}
+            counts = {name: directory.count(name) for name in tables}
+            last_ids = {name: int(directory.string(name, "next_id") or 0) for name in counters}
+    except SomaError:  # a worker may have it open
+        return {}
+    if listed := ", ".join(f"{name}: {count}" for name, count in counts.items() if count):
+        raise SomaError(
+            f"this node's own rows ({listed}) are not in the database, which now holds these "
+            "tables. Nothing was changed. To share them, export and delete them with the previous "
+            f"version, which has them in '{folder}', and use `soma import`. Or keep them `local`"
+        )
+    return {name: last for name, last in last_ids.items() if last}
+
+
+async def reject_hidden_rows(spec: ProgramSpec, count: Callable[[str], Awaitable[int]]) -> None:
+    """Raise SomaError if a cell whose slots have all become `local` has states or jobs.
+
+    `count` returns the number of a table's rows in the database.
+    """
+    for cell in _cells(spec):
+        if database_scale(cell) is not None or cell.soma_local:
+            continue
+        tables = [machine.table for machine in cell.soma_machines.values()]
+        if cell.soma_stores:
+            tables.append(f"{cell.soma_path}.{OUTBOX}")
+        for name in tables:
+            if await count(name):
+                raise SomaError(
+                    f"the database has rows of {name}, which each node would now have for itself, "
+                    f"because the slots of cell {cell.soma_path} are `local`: add `{_SCALE}` to "
+                    "the cell to keep them, or declare the cell `[local]`"
+                )
 
 
 def _local_migrations(cell: type[Cell]) -> Iterator[str]:
     """Yield a problem for each local slot in a migration, which runs once for all nodes."""
     steps = [step for one in cell.soma_migrations or () for step in one.conversions + one.rewrites]
-    for name, is_local in _persistent_slots(cell):
-        if is_local and any(name in (step.source, step.target) for step in steps):
+    for name in _local_slots(cell):
+        if any(name in (step.source, step.target) for step in steps):
             yield (
                 f"a migration would convert the local slot '{cell.soma_path}.{name}' on one node "
                 "only: move the slot to a cell whose slots are all `local`"
             )
-
-
-def _problems(spec: ProgramSpec) -> Iterator[str]:
-    # State machines and jobs are durable if any slot of the program is.
-    durable = any(any(_persistent_slots(cell)) for cell in spec.all_cells)
-    for cell in _cells(spec):
-        if database_scale(cell) is not None:
-            yield from _local_migrations(cell)
-            continue
-        fix = f"add `{_SCALE}` to cell {cell.soma_path}"
-        if slots := [name for name, is_local in _persistent_slots(cell) if not is_local]:
-            names = ", ".join(f"'{cell.soma_path}.{name}'" for name in slots)
-            yield (
-                f"the persistent memory {names} would stay on one node: {fix}, or write "
-                "[persistent, local] if each node should have its own"
-            )
-        elif durable and not local_slots(spec):
-            lost = [f"state machine '{name}'" for name in cell.soma_machines]
-            lost += ["jobs"] if cell.soma_stores else []
-            lost += ["progress streams"] if cell.soma_streams else []
-            if lost:
-                what = " and ".join(lost)
-                yield f"the {what} of cell {cell.soma_path} would be lost at a restart: {fix}"
 
 
 def _cells(spec: ProgramSpec) -> Iterator[type[Cell]]:
@@ -145,8 +161,8 @@ def _cells(spec: ProgramSpec) -> Iterator[type[Cell]]:
     return (cell for cell in spec.all_cells if cell.soma_path.partition(".")[0] in live)
 
 
-def _persistent_slots(cell: type[Cell]) -> Iterator[tuple[str, bool]]:
-    """Yield the name of each persistent slot, and whether it says `local`."""
+def _local_slots(cell: type[Cell]) -> Iterator[str]:
+    """Yield the names of a cell's persistent slots that say `local`."""
     for slot in cell.soma_slots.values():
-        if rules_of(slot.props).persistent:
-            yield slot.name, any(prop.name == "local" for prop in slot.props)
+        if rules_of(slot.props).persistent and any(prop.name == "local" for prop in slot.props):
+            yield slot.name

@@ -32,10 +32,11 @@ from ..core.protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, 
 from ..core.schema.check import identify
 from .database_checks import (
     check_program,
-    local_slots,
+    inspect_directory,
+    local_data,
     per_process_warnings,
+    reject_hidden_rows,
     require_driver,
-    rows_left_on_disk,
 )
 from .lease_policy import LeasePolicy
 from .session_secrets import retired_secrets
@@ -61,7 +62,7 @@ _STORED_SECRET = (
 
 
 class DatabaseSettings(NamedTuple):
-    """Where a node stores its data. `data` is used only for persistent slots that say `local`."""
+    """Where a node stores its data. `data` is used only for what is `local`."""
 
     url: DatabaseUrl
     data: Path | None
@@ -99,6 +100,11 @@ class DatabaseNode:
         address: str = "",
     ) -> None:
         check_program(spec)
+        local = local_data(spec)
+        if local and settings.data is None:
+            raise SomaError(
+                f"{local[0]} is `local`, and would be lost at a restart: pass a directory as `data`"
+            )
         require_driver()
         self._spec = spec
         self._url = settings.url
@@ -111,10 +117,8 @@ class DatabaseNode:
         self._forwarder: Forwarder | None = None
         self._contact = ""
         self._is_member = False
-        if settings.data:
-            for warning in rows_left_on_disk(spec, settings.data):
-                log(warning)
-        data = settings.data if local_slots(spec) else None
+        self._own_ids = inspect_directory(spec, settings.data, log) if settings.data else {}
+        data = settings.data if local else None
         self.store = store_of(spec, settings._replace(data=data))
         self.store.notify = log
         self.store.node.replaces_views = False
@@ -183,12 +187,15 @@ class DatabaseNode:
         app.loops.needs_restart = self.store.needs_restart
         for warning in per_process_warnings(self._spec, self.store.tables):
             self._log(warning)
+        for name in self._own_ids.keys() & self.store.tables.keys():  # local rows have these ids
+            self.store.skip_ids(self.store.tables[name], self._own_ids[name])
         await self.store.local.load()
         self._is_member = is_member
         if is_member:  # a node that cannot write still serves reads, as a running one would
             await leadership.try_beat(self._report())
         async with self.store.running(app.events):
             try:
+                await reject_hidden_rows(self._spec, self.store.database_rows)
                 async with trio.open_nursery() as nursery:
                     if is_member:
                         nursery.start_soon(leadership.run, self._report)

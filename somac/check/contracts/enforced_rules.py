@@ -12,7 +12,7 @@ from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...resolve.annotations.scale_settings import consistency_of, is_replicated, scale_of
-from ...resolve.annotations.slot_annotations import has_persistent_slot, slot_annotations
+from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.data_flow.rule_reads import Read, enforced_rules, rule_reads
 from ..context import CheckContext, error
 
@@ -85,7 +85,7 @@ def _is_shared(program: Program, read: Read) -> bool:
 
 
 def _is_persistent(program: Program, read: Read) -> bool:
-    """Return whether data survives a restart. States do if any slot of the program does."""
+    """Return whether data survives a restart."""
     if isinstance(read.member, n.Machine):
-        return has_persistent_slot(program)
+        return True
     return slot_annotations(program, read.member).persistent

@@ -22,12 +22,16 @@ def _every_slot(name: str) -> Callable[[n.Cell], bool]:
     return holds
 
 
+def _all_persistent(cell: n.Cell) -> bool:
+    return all(written_annotations(slot).persistent for slot in slots_of(cell).values())
+
+
 def _has_auth(cell: n.Cell) -> bool:
     return any(access_of(handler) is not None for handler in handlers_of(cell).values())
 
 
 STRUCTURAL: dict[str, Callable[[n.Cell], bool]] = {
-    "all_persistent": _every_slot("persistent"),
+    "all_persistent": _all_persistent,
     "all_encrypted": _every_slot("encrypted"),
     "all_consistent": _every_slot("consistent"),
     "has_auth": _has_auth,
@@ -37,7 +41,7 @@ STRUCTURAL: dict[str, Callable[[n.Cell], bool]] = {
 }
 
 REMEDIES = {
-    "all_persistent": "write `persistent` on every slot",
+    "all_persistent": "remove `ephemeral` from every slot",
     "all_encrypted": "write `encrypted` on every slot",
     "all_consistent": "write `consistent` on every slot",
     "has_memory": "add a `memory` section",

@@ -21,7 +21,6 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of
 from ...frontend.syntax.printer import params_text
-from ...resolve.annotations.slot_annotations import has_persistent_slot
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import options
 from ...resolve.code.each_loops import in_steps
@@ -70,13 +69,6 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
     for call in {id(call.callee.root): call for call in stored if call.callee}.values():
         yield from _missing_callback(call)
     yield from _direct_outside_calls(context)
-    if stored and not has_persistent_slot(context.program):
-        yield diagnose(
-            "A332",
-            "jobs are lost at a restart: no slot of the program is [persistent]",
-            stored[0].node,
-            "mark a slot as `[persistent]`, which also makes jobs persistent",
-        )
 
 
 def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:

@@ -301,8 +301,8 @@ def _slot_problem(cell: n.Cell, name: str, has_key: bool, context: CheckContext)
         return "it is neither a Map nor a List"
     if slot.type.name == "List" and has_key:
         return "the records of a List have no keys"
-    if not annotations.persistent:
-        return "it is not persistent"
+    if annotations.ephemeral:
+        return "it is ephemeral"
     return "it is local" if scale_of(cell) is not None and annotations.is_per_process else None
 
 

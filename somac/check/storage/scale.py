@@ -122,7 +122,7 @@ def _shard(cell: n.Cell, name: str, entries: dict[str, n.ScaleEntry]) -> Iterato
             f"scale: shard '{name}' uses [ephemeral] but scale declares consistency: strong"
             " — contradictory",
             entry,
-            f"make slot '{name}' of cell '{cell.name}' `persistent`, or choose"
+            f"remove `ephemeral` from slot '{name}' of cell '{cell.name}', or choose"
             " `consistency: eventual`",
         )
     if written.local:

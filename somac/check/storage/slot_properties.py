@@ -112,7 +112,7 @@ def _implications(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
                     f"remove `{prop.name}` from slot '{slot.name}', or the property that conflicts"
                     f" with `{implied}`",
                 )
-            else:
+            elif implied != "persistent":  # which is the default
                 yield Diagnostic(
                     "N102",
                     Severity.NOTE,

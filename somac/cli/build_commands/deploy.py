@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ..base.terminal import print_error, print_stderr, print_stdout, report_diagnostics
+from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import read_runnable
 
 
@@ -13,8 +13,6 @@ def deploy(
     kind: str, path: str, out: str | None, force: bool, postgres: bool = False, extras: bool = False
 ) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
-    from ...check.context import CheckContext
-    from ...check.storage.unshared_cells import check_unshared_cells
     from ...deploy import (
         KINDS,
         WriteOutcome,
@@ -47,9 +45,6 @@ def deploy(
             " With several nodes, enable sticky sessions in the load balancer: during a deploy,"
             " one version lacks the other's hashed files"
         )
-    if not postgres:
-        context = CheckContext(unit.program, unit.manifest)
-        report_diagnostics(list(check_unshared_cells(context)))
     kept = 0
     try:
         folder.mkdir(parents=True, exist_ok=True)

@@ -15,7 +15,6 @@ from somart.core.values.string_format import float_text
 
 from ...check.storage.affinity import affinity_of
 from ...check.storage.slot_properties import has_retention
-from ...check.storage.unshared_cells import unshared_parts
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.operators import COMPARISONS
@@ -188,7 +187,6 @@ class CellClass(NamedTuple):
     scale: dict[str, object] | None
     shareable: bool
     is_local: bool
-    unshared: tuple[str, ...]
     migrations: list[Migration] | None
     workflows: list[str]  # the expression of each `WorkflowSpec`
     machines: list[StateMachine]
@@ -284,7 +282,6 @@ class CellLowering:
             scale=self._scale(),
             shareable=is_shared(self._routines.program, self.cell),
             is_local=is_local(cell),
-            unshared=unshared_parts(self._routines.program, cell),
             migrations=migrations_of(self._routines, cell, self._module.plans),
             workflows=_workflow_specs(self._routines.program, cell),
             machines=list(self._machines()),

@@ -118,7 +118,6 @@ CELL_ATTRIBUTES = frozenset(
         "soma_scale",
         "soma_shareable",
         "soma_local",
-        "soma_unshared",
         "soma_slots",
         "soma_timers",
         "soma_invariants",

@@ -186,7 +186,7 @@ class FindingFormatter:
         elif any(step.has_failed_partly for step in steps):
             sentence += ": a failed `each` does not undo its earlier batches"
         elif violation.needs_fault:
-            sentence += ": data that is not [persistent] is lost on restart"
+            sentence += ": [ephemeral] data is lost on restart"
         if assumed := violation.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
         status: Status = "warning" if violation.needs_fault or assumed else "fail"

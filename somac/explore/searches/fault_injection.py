@@ -34,27 +34,18 @@ _REST = "rest"
 
 
 def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
-    """Map each table that a restart empties to the name of its slot or state machine.
-
-    Replicated tables are excluded, because they are restored from other nodes.
+    """Map each table that a restart empties to the name of its `ephemeral` slot.
 
     The name of an id counter's table is "".
     """
     app = world.app
     names: dict[str, str] = {}
     for cell in app.cells.values():
-        # Without `scale`, shared memory outlives a process only on PostgreSQL.
-        has_replicas = cell.soma_scale is not None
-        volatile_slots = [
-            slot.name
-            for slot in cell.soma_slots.values()
-            if not ((slot.shared and has_replicas) or rules_of(slot.props).persistent)
-        ]
-        names |= {f"{cell.soma_path}.{name}": name for name in volatile_slots}
-        for machine in cell.soma_machines.values():
-            if not ((machine.shared and has_replicas) or app.persistent):
-                names[f"{cell.soma_path}.#machine.{machine.name}"] = machine.name
-        if not (app.is_persistent(cell) or has_replicas):
+        for slot in cell.soma_slots.values():
+            if not rules_of(slot.props).persistent:
+                names[f"{cell.soma_path}.{slot.name}"] = slot.name
+        # A replicated counter is restored from other nodes.
+        if not app.is_persistent(cell) and cell.soma_scale is None:
             names[f"{cell.soma_path}.#next_id"] = ""
     return {
         table: name

@@ -86,8 +86,7 @@ class Tables:
         self.routines = Routines(program)
         self.is_clustered = any(consistency_of(cell) for cell in program.all_cells)
         cells = [cell for cell in program.all_cells if cell.kind != "test"]
-        slots = (slot for cell in cells for slot in slots_of(cell).values())
-        self._persistent = any(slot_annotations(program, slot).persistent for slot in slots)
+        self._persistent = any(map(self._has_durable_data, cells))
         for cell in program.all_cells:
             self._add_cell(cell)
         for job in jobs:
@@ -132,7 +131,7 @@ class Tables:
         if (source, target) not in counted:
             name = f"{source} -> {target}"
             table = replace(self.of("machine", machine), name=name, kind="taken", states=())
-            counted[source, target] = self._add(replace(table, persistent=True), machine)
+            counted[source, target] = self._add(table, machine)
         return counted[source, target]
 
     def counted(self, machine: n.Machine) -> dict[tuple[str, str], Table]:
@@ -157,17 +156,21 @@ class Tables:
             self._add(replace(keyed, components=(*sorts,) if slot.type.args[1:] else ()), slot)
             self._add(replace(table, name=f"{slot.name}.list", kind="log"), slot)
         for machine in sections(cell, n.Machine):
-            table = Table(f"state {machine.name}", "machine", cell, self._persistent, level)
+            table = Table(f"state {machine.name}", "machine", cell, True, level)
             table = self._add(replace(table, states=states_of(machine)), machine)
             if rows := followed_slot(cell, machine):
                 self.followed[table] = self.of("slot", rows)
-        stored = any(self.of("slot", x).persistent for x in slots) if slots else self._persistent
+        # Jobs also make a counter durable, but losing it only adds behaviours.
+        stored = self._has_durable_data(cell) if slots else self._persistent
         self._add(Table("next_id", "ids", cell, stored, level), cell)
 
+    def _has_durable_data(self, cell: n.Cell) -> bool:
+        program = self.routines.program
+        slots = (slot_annotations(program, slot) for slot in slots_of(cell).values())
+        return bool(sections(cell, n.Machine)) or any(slot.persistent for slot in slots)
+
     def _add_jobs(self, job: Body) -> None:
-        # Keeping a job that a restart has lost only adds behaviours.
-        retained = self._persistent or self.is_clustered
-        table = Table(f"jobs of {job.name}", "jobs", job.cell, retained, consistency_of(job.cell))
+        table = Table(f"jobs of {job.name}", "jobs", job.cell, True, consistency_of(job.cell))
         self._add(table, job.root)
         self._add(replace(table, name=f"pending {job.name}", kind="pending"), job.root)
 

@@ -20,7 +20,6 @@ SINGLE_SHARD = "single_shard"
 """The annotation of a handler that `check` must prove to stay on one shard."""
 SCAN, BOUNDED = "scan", "bounded"
 """The annotations of a handler that may read a whole slot, and of one that must not grow."""
-_DURABLE = frozenset({"persistent", "retain", "replicated"})
 
 
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
@@ -105,7 +104,7 @@ def opts_out(cell: n.Cell) -> bool:
     """
     slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
     declared = [written_annotations(slot) for slot in slots]
-    deciding = [written for written in declared if _DURABLE & {*written.names}] or declared
+    deciding = [written for written in declared if written.persistent] or declared
     return is_local(cell) or (bool(slots) and all(written.local for written in deciding))
 
 

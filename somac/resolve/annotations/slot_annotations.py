@@ -1,7 +1,7 @@
 """What the annotations of a slot mean, resolved once for all passes of the compiler.
 
-`[retain(30d), capacity(100)]` resolves to a record with `retains`, `capacity=100` and, because
-`retain` implies it, `persistent`.
+`[immutable, capacity(100)]` resolves to a record with `immutable`, `capacity=100` and, because
+`immutable` implies it, `consistent`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import cache
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
-from ...frontend.program import Program, per_program, slots_of
+from ...frontend.program import Program, per_program
 from .slot_properties import PUBLIC, REFERENCE, UNIQUE, implied_properties, property_table
 
 _NEVER_REJECT = frozenset(
@@ -29,7 +29,6 @@ class SlotAnnotations(Frozen):
     names: tuple[str, ...]
     """The written annotations in their order, and then the `implied` ones."""
     implied: tuple[str, ...]
-    persistent: bool
     ephemeral: bool
     local: bool
     consistent: bool
@@ -43,6 +42,11 @@ class SlotAnnotations(Frozen):
     evicts: bool
     has_capacity: bool
     capacity: int | None
+
+    @property
+    def persistent(self) -> bool:
+        """Whether its rows survive a restart. The word `persistent` only states the default."""
+        return not self.ephemeral
 
     @property
     def is_per_process(self) -> bool:
@@ -90,13 +94,6 @@ def written_annotations(slot: n.Slot | n.Drop | n.Workflow) -> SlotAnnotations:
 
 
 @per_program
-def has_persistent_slot(program: Program) -> bool:
-    """Return whether any slot is persistent, in which case states and jobs are stored too."""
-    slots = (slot for cell in program.all_cells for slot in slots_of(cell).values())
-    return any(slot_annotations(program, slot).persistent for slot in slots)
-
-
-@per_program
 def _resolver(program: Program) -> Callable[[tuple[n.Property, ...]], SlotAnnotations]:
     table = property_table(program)
 
@@ -112,7 +109,6 @@ def _record(properties: tuple[n.Property, ...], implied: tuple[str, ...]) -> Slo
     return SlotAnnotations(
         names,
         implied,
-        persistent="persistent" in names,
         ephemeral="ephemeral" in names,
         local="local" in names,
         consistent="consistent" in names,

@@ -48,6 +48,7 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
     PropertyInfo("max_element_bytes"),
     PropertyInfo("max_instances"),
 )
+"""An implied `persistent` has no effect, but is part of the digests that nodes compare."""
 
 
 ADDED: tuple[PropertyInfo, ...] = (

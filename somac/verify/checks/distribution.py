@@ -136,7 +136,7 @@ class _DistributionChecker:
             yield warned(
                 f"shard '{name}' is [persistent] — data survives node restart{NOT_ENFORCED}"
             )
-        elif written.ephemeral:
+        else:
             yield warned(
                 f"shard '{name}' is [ephemeral] — data lost on node failure"
                 " (tolerance provides no durability guarantee)"

@@ -17,7 +17,7 @@ from ..machines.machine_owner import MachineOwner
 from ..machines.properties import MachineProperties, StatePair, TemporalProperty
 from ..machines.report_format import format_states
 from ..machines.trace_steps import StepResolver, TraceStep
-from ..machines.unmodeled_transitions import RESTART, Interference
+from ..machines.unmodeled_transitions import Interference
 from ..machines.waiting_states import LIVENESS, clients_remark, leaving_code, waiting_states
 from ..results.report import PropertyVerdict
 from .graph_checks import stuck_message
@@ -79,8 +79,6 @@ class TemporalChecker:
         for prop in self.props.properties:
             verdict = decide[prop.kind](prop)
             caveat = self.caveats.of(prop, self.checker) if verdict.passed else ""
-            if caveat == RESTART:
-                self.diagnostics.append(self.caveats.remark())
             if verdict.passed and prop.kind in LIVENESS:
                 routes = leaving_code(self.effective, waiting_states(self.effective, prop))
                 verdict = replace(verdict, remarks=clients_remark(self.effective, routes))

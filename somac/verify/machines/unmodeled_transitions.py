@@ -1,8 +1,7 @@
 """State changes outside the graph that can violate a property that holds on it.
 
-A restart loses the states of a program with no persistent memory. A guard that calls `transition`
-changes a state between its check and its write, and `forget` returns an instance to the initial
-state. An affected property is inconclusive.
+A guard that calls `transition` changes a state between its check and its write, and `forget`
+returns an instance to the initial state. An affected property is inconclusive.
 """
 
 from __future__ import annotations
@@ -11,9 +10,7 @@ from collections.abc import Iterator
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ...check.state_machines.volatile_state_machines import volatile_machines
 from ...frontend import nodes as n
-from ...frontend.diagnostics import Diagnostic, Severity
 from ..logic.fairness import FairnessConstraint
 from ..logic.kripke import Kripke
 from ..logic.model_checker import CtlChecker
@@ -22,14 +19,11 @@ from .properties import TemporalProperty
 from .waiting_states import LIVENESS
 
 WITNESSED = ("EF", "EG", "EX", "EU")  # One path proves these, so nothing can interfere.
-RESTART = "holds until the process exits: all states are lost on restart"
 
 
 class Interference(Frozen):
-    """The interference with a machine: state loss on restart, and guards that may transition."""
+    """The interference with a machine: guards that may transition, and states that are reset."""
 
-    machine: n.Machine
-    forgotten: bool = False
     guards: tuple[str, ...] = ()
     erased: bool = False
     """Whether the program calls `forget`."""
@@ -39,37 +33,21 @@ class Interference(Frozen):
     def of(self, prop: TemporalProperty, checker: CtlChecker) -> str:
         """Return why a property that holds on the checker's graph is inconclusive, or ""."""
         if prop.kind in ("never", "always") or prop.to_formula.op in WITNESSED:
-            return ""  # Neither a restart nor a guard makes new states reachable.
+            return ""  # Neither a reset nor a guard makes new states reachable.
         if self.guards:
             return f"not proved: the guard of {self.guards[0]} may itself perform a transition"
-        if self.erased and not (prop.kind == "after_never" and _survives_a_restart(prop, checker)):
+        if self.erased and not (prop.kind == "after_never" and _survives_a_reset(prop, checker)):
             return "not proved: `forget` may return an instance to its initial state at any time"
-        if self.expires and prop.kind not in LIVENESS and not _survives_a_restart(prop, checker):
+        if self.expires and prop.kind not in LIVENESS and not _survives_a_reset(prop, checker):
             return "not proved: the id of a deleted run can start another"
-        if self.forgotten and not _survives_a_restart(prop, checker):
-            return RESTART
         return ""
-
-    def remark(self) -> Diagnostic:
-        """Return the warning to show once if a restart can violate a property."""
-        return Diagnostic(
-            "W283",
-            Severity.WARNING,
-            f"the states of '{self.machine.name}' are lost on restart: no slot is [persistent]",
-            self.machine.span,
-            hint="mark any slot as [persistent] to make the states persistent",
-        )
 
 
 def interference_of(driver: MachineOwner, machine: n.Machine) -> Interference:
     """Return the interference with one machine of a program."""
-    forgotten = any(found is machine for _, found in volatile_machines(driver.program))
-    guards = tuple(_transitioning_guards(driver, machine))
     if workflow := driver.program.workflows_of(driver.cell).get(machine.name):
-        return Interference(
-            machine, forgotten, expires=driver.forgets or "forget" in workflow.handlers
-        )
-    return Interference(machine, forgotten, guards, driver.forgets)
+        return Interference(expires=driver.forgets or "forget" in workflow.handlers)
+    return Interference(tuple(_transitioning_guards(driver, machine)), driver.forgets)
 
 
 def _transitioning_guards(driver: MachineOwner, machine: n.Machine) -> Iterator[str]:
@@ -78,7 +56,7 @@ def _transitioning_guards(driver: MachineOwner, machine: n.Machine) -> Iterator[
             yield f"{transition.source} -> {transition.target}"
 
 
-def _survives_a_restart(prop: TemporalProperty, checker: CtlChecker) -> bool:
+def _survives_a_reset(prop: TemporalProperty, checker: CtlChecker) -> bool:
     """Return whether a property still holds if one restart may reset to the initial state.
 
     The graph is doubled. Every state of the first copy has an edge to the second copy's initial

@@ -83,10 +83,10 @@ class RowMerge:
         self._tables = sorted(tables, key=lambda table: OUTBOX in table.name)
 
     async def run(self, despite_conflicts: bool) -> str:
-        """Merge the rows unless some conflict and `despite_conflicts` is false.
+        """Merge the rows, and return a line for the log, or "" if a warning was recorded instead.
 
-        Returns a line for the log, or "" if a warning was recorded instead. It waits for a quorum.
-        Raises SomaError or OSError.
+        It waits for a quorum. Raises OSError or SomaError, also if some rows conflict and
+        `despite_conflicts` is false.
         """
         record = self._record
         with closing(Database(self._folder)) as archive:
@@ -95,7 +95,8 @@ class RowMerge:
                 for rows in self._batches(archive):
                     conflicts += await self._in_turn(partial(self._conflicts, rows))
                 if conflicts:
-                    return await self._finish_with_conflicts(conflicts)
+                    await self._record_conflicts(conflicts)
+                    raise self._ledger.conflict_error(record)
             record.state = "merging"
             self._ledger.save()
             start = 0
@@ -196,18 +197,12 @@ class RowMerge:
         own = (entry for table, _, entry in rows if table.name in self._row_tables)
         return sum(not self._has_expired(entry) for entry in own)
 
-    async def _finish_with_conflicts(self, conflicts: list[str]) -> str:
-        """Release the turn, and record a warning that names the conflicting tables. Returns ""."""
+    async def _record_conflicts(self, conflicts: list[str]) -> None:
+        """Release the turn, and record the conflicting tables."""
         await self._in_turn(lambda: None, is_last=True)
         self._record.state = "conflicting"
-        self._record.warning = (
-            f"{self._summary} are not shared, because {len(conflicts)} of them conflict with the "
-            f"cluster's in {', '.join(dict.fromkeys(conflicts))}. They are in '{self._folder}': "
-            "restart with --join and --merge to add the others, or serve a copy with --data "
-            "to read them, and then delete that directory"
-        )
+        self._record.conflicts = list(dict.fromkeys(conflicts))
         self._ledger.save()
-        return ""
 
     async def _finish(self, progress: _MergeProgress) -> str:
         """Record the merge as done. Return a line for the log, or "" if it leaves a warning.

@@ -1,4 +1,4 @@
-"""A member's own data: what its program does not share, and what it has only begun to share."""
+"""A member's own data: the rows that its program has only begun to share."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...core.backends.sqlite.disk_health import storage_error
-from ...core.node.single_node import replicas_of
 from .merge import RowMerge, declare_progress
 from .peers import SharingGuard
 from .set_aside import set_aside_rows
@@ -30,9 +29,9 @@ class OwnData:
 
     def __init__(self, spec: ProgramSpec, options: ServeOptions, engine: ClusterEngine) -> None:
         self._spec = spec
-        self._options = options
+        self._despite_conflicts = options.cluster.local_data == "merge"
         self._engine = engine
-        self._ledger = set_aside_rows(spec, options.data)
+        self._ledger = set_aside_rows(spec, options.data, self._despite_conflicts)
         if self._ledger.unmerged():
             declare_progress(engine)
 
@@ -41,16 +40,8 @@ class OwnData:
         return SharingGuard(self._spec, me)
 
     def warnings(self) -> list[str]:
-        """Return what differs from node to node although the program does not say so."""
-        is_cluster = replicas_of(self._spec) > 1
-        unshared = (
-            f"each node has its own {', '.join(cell.soma_unshared)} of cell '{cell.soma_name}': "
-            "share it with `scale` in the cell or at the top level of the main file, or declare it "
-            f"`cell {cell.soma_name} [local]` (see `soma fix`)"
-            for cell in self._spec.all_cells
-            if cell.soma_unshared and is_cluster
-        )
-        return [*unshared, *self._ledger.warnings()]
+        """Return what the operator should know about the rows that were merged."""
+        return self._ledger.warnings()
 
     async def merge(
         self, app: App, log: Callable[[str], None], stopper: ShutdownController
@@ -76,15 +67,11 @@ class OwnData:
         return True
 
     async def _merge_all(self, app: App, log: Callable[[str], None]) -> None:
-        """Merge each unmerged folder. One with known conflicts needs the option --merge."""
-        choice = self._options.cluster.local_data
         for record in self._ledger.unmerged():
-            if record.state == "conflicting" and choice != "merge":
-                continue  # the cluster's rows may be gone by now, but not what refers to them
             log(f"cluster: merging this node's own rows from '{self._ledger.data / record.folder}'")
             try:
                 merge = RowMerge(app, self._engine, self._ledger, record)
-                if line := await merge.run(despite_conflicts=choice == "merge"):
+                if line := await merge.run(self._despite_conflicts):
                     log(line)
             except OSError as error:
                 raise storage_error(f"cannot merge this node's own rows: {error}") from error

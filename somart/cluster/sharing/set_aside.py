@@ -23,6 +23,8 @@ from ...core.backends.sqlite.member_directory import RAFT_META
 from ...core.backends.sqlite.staging_tables import GONE
 from ...core.backends.version_rows import STAMPS, SYSTEM
 from ...core.base.atomic_files import make_folder, make_private, sync_folder, write_atomic
+from ...core.base.log_escaping import printable
+from ...core.errors import SomaError
 from ...core.executor.schema_tables import OWN_SCHEMA
 from ...core.model.migration_spec import MIGRATIONS
 from ...core.schema.coexistence import between_versions
@@ -35,6 +37,7 @@ if TYPE_CHECKING:
 
 LEDGER = "set-aside.json"
 _KEY_FILE = "soma.key"
+_MERGE = "start once with `--join HOST:PORT --merge`"
 
 
 class SetAside(msgspec.Struct):
@@ -42,6 +45,7 @@ class SetAside(msgspec.Struct):
 
     `state` is "waiting" until the rows have been compared with the cluster's, then "conflicting"
     or "merging", and at last "merged". `warning` is shown for as long as the folder exists.
+    `conflicts` are the tables with conflicting rows, which Soma 0.8 has not recorded.
     """
 
     tables: list[str]
@@ -49,6 +53,7 @@ class SetAside(msgspec.Struct):
     folder: str = ""
     state: Literal["waiting", "conflicting", "merging", "merged"] = "merged"
     warning: str = ""
+    conflicts: list[str] = []
 
 
 class _Stored(msgspec.Struct):
@@ -82,9 +87,22 @@ class Ledger:
     def warnings(self) -> list[str]:
         return [record.warning for record in self._with_rows() if record.warning]
 
+    def conflict_error(self, record: SetAside) -> SomaError:
+        """Return the error of a node that would serve the cluster's rows in place of its own."""
+        tables = printable(", ".join(record.conflicts or record.rows))
+        return storage_error(
+            f"this node's own rows conflict with the cluster's in {tables}, so none was merged. "
+            f"They are in '{self.data / record.folder}'; to read them, serve a copy with --data. "
+            f"Then {_MERGE}, which adds the other rows and keeps the cluster's where they "
+            "conflict, or move that directory away to go without any of them"
+        )
 
-def set_aside_rows(spec: ProgramSpec, data: Path) -> Ledger:
-    """Empty the newly shared tables of a closed directory. Raises SomaError or OSError."""
+
+def set_aside_rows(spec: ProgramSpec, data: Path, despite_conflicts: bool) -> Ledger:
+    """Empty the newly shared tables of a closed directory.
+
+    Raises OSError or SomaError, also if rows may be hidden and `despite_conflicts` is false.
+    """
     ledger = Ledger(data)
     shared = {name for cell in spec.all_cells for name in shared_tables_of(cell)}
     for record in ledger.unmerged():
@@ -93,6 +111,9 @@ def set_aside_rows(spec: ProgramSpec, data: Path) -> Ledger:
                 f"the rows of {', '.join(unshared)} wait in '{data / record.folder}' to be shared: "
                 "start the version that shares them, or move that directory away to go without them"
             )
+        # The conflicting rows may be gone from the cluster by now, but not what refers to them.
+        if record.state == "conflicting" and not despite_conflicts:
+            raise ledger.conflict_error(record)
     if not (data / DATABASE).exists():
         return ledger
     with closed_directory(data) as directory:
@@ -102,12 +123,29 @@ def set_aside_rows(spec: ProgramSpec, data: Path) -> Ledger:
             # After a crash, the ledger may have tables that are still in place.
             known = {name for record in ledger.unmerged() for name in record.tables}
             if unarchived := [name for name in tables if name not in known]:
+                if not despite_conflicts:
+                    _reject_unordered_merge(spec, directory, unarchived)
                 ledger.records.append(_archive(spec, directory, old, unarchived, data))
                 ledger.save()
             with directory.connection:
                 retire = "UPDATE soma_tables SET name = ? || tbl WHERE name = ?"
                 directory.connection.executemany(retire, [(GONE, name) for name in tables])
     return ledger
+
+
+def _reject_unordered_merge(
+    spec: ProgramSpec, directory: ClosedDirectory, tables: Collection[str]
+) -> None:
+    """Raise SomaError if rows would be merged without consensus, which cannot find conflicts."""
+    rows = {name for cell in spec.all_cells for name in row_tables_of(cell)}
+    unordered = sorted(rows.intersection(tables) - strong_tables_of(spec))
+    filled = [name for name in unordered if directory.has_rows(name)]
+    if filled and directory.members > 1:
+        raise storage_error(
+            f"this node has its own rows in {', '.join(filled)}, and without `strong` consistency "
+            "another node's row with the same key could replace one. Nothing was changed. Keep "
+            f"them apart with `local`, or {_MERGE} if no key is on two nodes"
+        )
 
 
 def _reject_own_files(spec: ProgramSpec, directory: ClosedDirectory) -> None:

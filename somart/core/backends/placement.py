@@ -10,7 +10,7 @@ from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS, STAGING
 from ..model.policy_spec import IDENTITY
 from ..model.program_spec import ScaleSpec
-from ..model.slot_properties import CHANGES, LOGS, VERSION_LOG, with_implied
+from ..model.slot_properties import CHANGES, LOGS, VERSION_LOG, rules_of
 from ..model.workflow_spec import RUNTIME, is_generated
 from ..txn.id_floors import ID_FLOOR
 from ..txn.machines.entity_state_machine import SINCE, timed_states
@@ -84,9 +84,8 @@ def inherited_edit_tables(spec: ProgramSpec, cell: type[Cell]) -> list[str]:
 
 
 def _uses_edit_table(slot: SlotSpec) -> bool:
-    props = with_implied(prop.name for prop in slot.props)
-    is_stored = slot.shared or ("persistent" in props and "local" not in props)
-    return is_stored and not is_generated(slot.name)
+    is_local = any(prop.name == "local" for prop in slot.props)
+    return rules_of(slot.props).persistent and not is_local and not is_generated(slot.name)
 
 
 def _global_tables(spec: ProgramSpec) -> list[str]:
@@ -249,6 +248,13 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
 def _copies(scale: ScaleSpec) -> int | None:
     """Return `tolerance + 1`, or None for strong memory, which is not sharded."""
     return None if scale.consistency == "strong" else scale.tolerance + 1
+
+
+def has_durable_data(cell: type[Cell]) -> bool:
+    """Return whether a cell has a state machine, jobs, or a slot that is not `ephemeral`."""
+    if cell.soma_machines or cell.soma_stores:
+        return True
+    return any(rules_of(slot.props).persistent for slot in cell.soma_slots.values())
 
 
 def has_counters(spec: ProgramSpec) -> bool:

@@ -38,7 +38,7 @@ as plaintext.
 _MIGRATED = "migration of "
 """The name prefix of a slot's last migration. The fence decides who may use such a slot."""
 _PLAIN = " plain "
-"""Precedes a slot's digest without its `INDEXING` properties. That is in its `_MIGRATED` entry."""
+"""Precedes the digest of a slot's `_plain_properties`, in its `_MIGRATED` entry."""
 _NODE_LOCAL = frozenset({"ephemeral", "local"})
 
 
@@ -92,8 +92,7 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
                 r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text
             )
             digests[sealed + slot_name(slot.table)] = _digest([declared, props])
-            if names.intersection(INDEXING):
-                others = [prop for prop in props if prop[0] not in INDEXING]
+            if (others := _plain_properties(props)) != props:
                 plain[_MIGRATED + slot_name(slot.table)] = _digest([declared, others])
     for migration in cell.soma_migrations or ():
         targets = map(
@@ -112,6 +111,15 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
                 target = machine.stored(transition.target)
                 digests[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
     return digests
+
+
+def _plain_properties(props: list[list[str]]) -> list[list[str]]:
+    """Return the properties without what a rolling deploy may change: indexes and `persistent`.
+
+    The word is added rather than removed, which gives the digests of Soma 0.8 and older.
+    """
+    others = [prop for prop in props if prop[0] not in (*INDEXING, "persistent")]
+    return sorted([*others, ["persistent"]])
 
 
 def _arguments(slot: SlotDecl[Any], prop: Prop, former_types: Mapping[str, str]) -> list[str]:
@@ -138,7 +146,7 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
     One may have slots, state machines, transitions and cells that the other lacks, which allows a
     rolling upgrade. Whatever both have must be identical.
     """
-    mine, theirs = _without_indexes(mine, theirs), _without_indexes(theirs, mine)
+    mine, theirs = _with_plain_slots(mine, theirs), _with_plain_slots(theirs, mine)
     mine, theirs = _without_migrated(mine, theirs), _without_migrated(theirs, mine)
     names = sorted({*mine, *theirs})
     found = [name for name in names if mine.get(name) != theirs.get(name)]
@@ -148,8 +156,8 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
     return "; ".join(_describe_mismatch(name, mine, theirs) for name in found[:_SHOWN]) + more
 
 
-def _without_indexes(digests: Mapping[str, str], others: Mapping[str, str]) -> dict[str, str]:
-    """Give the slots that differ between the programs their digests without `INDEXING`."""
+def _with_plain_slots(digests: Mapping[str, str], others: Mapping[str, str]) -> dict[str, str]:
+    """Give the slots that differ between the programs the digests of `_plain_properties`."""
     compared = dict(digests)
     for marker in (name for name, value in digests.items() if _PLAIN in value):
         migration, _, plain = compared.pop(marker).partition(_PLAIN)

@@ -17,7 +17,7 @@ from functools import cached_property, partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
-from ..backends.placement import has_counters, placements_of
+from ..backends.placement import has_counters, has_durable_data, placements_of
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import debugging, limits
 from ..base.loop_health import LoopHealth
@@ -27,7 +27,7 @@ from ..errors import SomaError, no_handler
 from ..migrations.coordinator import Migrations
 from ..migrations.job_conversions import JobConversions
 from ..model.program_spec import KEY_METHOD, HandlerInfo
-from ..model.slot_properties import SlotRules, rules_of
+from ..model.slot_properties import SlotRules
 from ..storage.interface import (
     DURABLE,
     AnyStore,
@@ -155,7 +155,8 @@ class App:
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
         self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
-        self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
+        self.persistent: bool = any(map(has_durable_data, spec.all_cells))
+        """Whether the program stores anything. If not, it needs no data directory."""
         self.has_timers = any(cell.soma_timers for cell in spec.all_cells)
         self.top_level: tuple[Cell, ...] = tuple(cell(self) for cell in spec.cells)
         self.tests: tuple[Cell, ...] = tuple(test(self) for test in spec.loaded_tests)
@@ -240,7 +241,7 @@ class App:
             if cell.soma_stores or cell.soma_timers:
                 self.operator_actions.add(cell)
             if cell.soma_stores:
-                rules = outbox_rules(cell, self.persistent)
+                rules = outbox_rules(cell)
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, outbox_indexes())
@@ -338,7 +339,7 @@ class App:
         sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
         # Only rate limits and sequence counters expire, each row at its own time.
         rules = SlotRules(
-            self.persistent, encrypted=sealed, ttl=limits.RATE_RETENTION_MS, transient=True
+            persistent=True, encrypted=sealed, ttl=limits.RATE_RETENTION_MS, transient=True
         )
         for outbox in self.outboxes.values():
             name = ATTEMPTS if outbox.strong or outbox.remote else OWN_ATTEMPTS
@@ -414,7 +415,7 @@ class App:
 
     def is_persistent(self, cell: Cell) -> bool:
         """Return whether a cell stores anything. One without slots follows its program."""
-        return _persistent(type(cell)) if cell.soma_slots else self.persistent
+        return has_durable_data(type(cell)) if cell.soma_slots else self.persistent
 
     def ready(self, cell: str, handler: str) -> BoundHandler:
         """Return a handler that is ready to be called. Raises SomaError like `lookup`."""
@@ -685,10 +686,6 @@ class App:
 
             self.slicer = self.loop.attach(TimeSlicer(self.cells.values(), self.loop.waiting))
             self.at_close.append(self.slicer.close)
-
-
-def _persistent(cell: type[Cell]) -> bool:
-    return any(rules_of(slot.props).persistent for slot in cell.soma_slots.values())
 
 
 def _print_error(text: str) -> None:

@@ -19,7 +19,7 @@ _WITHOUT_VALUES = re.compile(
 _HIDDEN_ERROR = "its message may hold encrypted data or a secret"
 
 
-def outbox_rules(cell: Cell, is_persistent: bool) -> SlotRules:
+def outbox_rules(cell: Cell) -> SlotRules:
     """Return the rules of the table with a cell's jobs."""
     encrypted = cell.soma_secret_jobs == "encrypted" or any(
         rules_of(slot.props).encrypted for slot in cell.soma_slots.values()
@@ -28,7 +28,7 @@ def outbox_rules(cell: Cell, is_persistent: bool) -> SlotRules:
         flow.secret or encrypted for flow in cell.soma_workflows
     )
     return SlotRules(
-        is_persistent, encrypted=encrypted, transient=True, has_run_secrets=has_secrets
+        persistent=True, encrypted=encrypted, transient=True, has_run_secrets=has_secrets
     )
 
 

@@ -135,7 +135,7 @@ class ProgressStreams:
         self._logs: dict[Cell, ProgressLog] = {}
         self._followers: dict[tuple[TableHandle, str], list[Callable[[], None]]] = {}
         for cell in cells:
-            encrypted = outbox_rules(cell, app.persistent).encrypted
+            encrypted = outbox_rules(cell).encrypted
             rules = SlotRules(app.persistent, encrypted=encrypted, ttl=limits.PROGRESS_MS)
             table = app.engine.table(cell.soma_path + PROGRESS, rules)
             app.engine.watch(table, self._on_change)

@@ -8,11 +8,6 @@ from typing import Any
 
 from .program_spec import Prop
 
-IMPLIES = {
-    "immutable": ("consistent",),
-    "retain": ("persistent",),
-    "replicated": ("persistent",),
-}
 EVICTION = ("lru", "lfu", "fifo", "random")
 INDEXING = ("unique", "indexed")
 """The properties that declare an index. A rolling deploy may change them."""
@@ -68,31 +63,15 @@ class SlotRules:
 PLAIN = SlotRules()
 
 
-def with_implied(names: Iterable[str]) -> frozenset[str]:
-    """Return `names` together with all the properties that they imply."""
-    found = set(names)
-    queue = list(found)
-    while queue:
-        for name in IMPLIES.get(queue.pop(), ()):
-            if name not in found:
-                found.add(name)
-                queue.append(name)
-    return frozenset(found)
-
-
 def rules_of(props: Iterable[Prop]) -> SlotRules:
-    """Return the rules for a slot's properties, ignoring advisory ones.
-
-    `persistent`, whether declared or implied, always selects the durable backend.
-    """
+    """Return the rules for a slot's properties, ignoring advisory ones."""
     args = {prop.name: prop.args for prop in props}
-    names = with_implied(args)
     return SlotRules(
-        persistent="persistent" in names,
-        immutable="immutable" in names,
-        versioned="versioned" in names,
+        persistent="ephemeral" not in args,
+        immutable="immutable" in args,
+        versioned="versioned" in args,
         history_retention=retention_of(args.get("versioned", ())),
-        encrypted="encrypted" in names,
+        encrypted="encrypted" in args,
         ttl=_number(args.get("ttl")),
         retain=_number(args.get("retain")),
         capacity=_number(args.get("capacity")),

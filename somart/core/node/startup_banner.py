@@ -11,7 +11,6 @@ from ..base.version import VERSION
 from ..executor.job_switch import ALL, WEB
 from ..model.workflow_spec import is_generated
 from ..operations.log_format import INFO, WARNING
-from ..txn.machines.entity_state_machine import volatile_machines
 from ..validation.dispatcher import Dispatcher
 
 if TYPE_CHECKING:
@@ -55,14 +54,6 @@ def banner(
     if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
         text = f"other machines can reach {options.host} and call these without authentication"
         log.record(WARNING, f"{text}: {', '.join(public)}")
-    stored = {m.decl.name for c in app.cells.values() for m in c.soma_bound if m.table.durable}
-    has_machines = any(cell.soma_machines for cell in app.spec.all_cells)
-    volatile = (
-        [name for name in volatile_machines(app) if name not in stored] if has_machines else []
-    )
-    if forgotten := " and ".join(f"'{name}'" for name in volatile):
-        text = f"the states of {forgotten} are lost on restart: no slot is [persistent]"
-        log.record(WARNING, text)
     _warn_about_short_secrets(log, app)
     _describe_jobs(log, app)
     line("---")

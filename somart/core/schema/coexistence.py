@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ..backends.placement import STRONG
 from ..txn.program import ProgramSpec
 from .access import WRITES
-from .comparison import CHANGES_STATES, EXPIRES, REUSES_IDS, UNFINISHED, VOLATILE, differences
+from .comparison import CHANGES_STATES, EXPIRES, REUSES_IDS, UNFINISHED, differences
 from .difference import CONTINUES, Difference
 from .file_changes import MISPLACES_FILES
 from .migrated import in_old_forms
@@ -32,7 +32,7 @@ def since_migrations(writer: Schema, reader: Schema) -> list[Difference]:
 
 def between_versions(writer: Schema, reader: Schema) -> list[Difference]:
     """Return what one version may write and another, running beside it, would lose or misread."""
-    unrelated = (REUSES_IDS, CHANGES_STATES, UNFINISHED, EXPIRES, VOLATILE, *MISPLACES_FILES)
+    unrelated = (REUSES_IDS, CHANGES_STATES, UNFINISHED, EXPIRES, *MISPLACES_FILES)
     return [change for change in since_migrations(writer, reader) if change.harm not in unrelated]
 
 

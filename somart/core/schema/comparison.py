@@ -39,7 +39,6 @@ REUSES_IDS: Final = "ids"
 CHANGES_STATES: Final = "initial"
 UNFINISHED: Final = "unfinished"
 EXPIRES: Final = "expires"
-VOLATILE: Final = "volatile"
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 
@@ -77,13 +76,9 @@ def _of_table(
     if after is None:
         yield _gone(old, new, name, before)
         return
-    if not after.kept or (old.is_on_disk(name) and new.is_on_disk(name) is False):
-        advice = "keep it [persistent]" if after.kind == SLOT else "keep a [persistent] slot"
-        text = f"{after} would no longer be stored"
-        if after.kept:
-            text += " without PostgreSQL"
-        yield Difference(name, VOLATILE if after.kept else ORPHANS, text, advice=advice)
     if not after.kept:
+        text = f"{after} would no longer be stored"
+        yield Difference(name, ORPHANS, text, advice="remove `ephemeral`")
         return
     if before.has_secrets and not (after.has_secrets or after.encrypted):
         text = f"{after} may hold secrets, which this version does not protect"

@@ -23,7 +23,6 @@ Harm = Literal[
     "initial",
     "unfinished",
     "expires",
-    "volatile",
     "diverges",
     "versions",
     "continues",

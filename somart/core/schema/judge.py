@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .coexistence import allows_rollback
-from .comparison import EXPIRES, REUSES_IDS, VOLATILE, differences, is_validated_later
+from .comparison import EXPIRES, REUSES_IDS, differences, is_validated_later
 from .difference import CONTINUES, Difference, has_migration, is_renaming
 from .file_changes import DIVERGES, MISPLACES_FILES
 from .model import Schema, SchemaRecord
@@ -118,14 +118,12 @@ class Judge:
     def _is_in(self, difference: Difference, shared: bool | None) -> bool:
         """Return whether a difference belongs to a record. A removed one counts as shared."""
         tables = self._survey.tables.get(difference.table)
-        if difference.harm == VOLATILE and tables and tables[0].remote:
-            return False
         if difference.harm == DIVERGES and tables and tables[0].strong:
             return False
         return shared is None or shared == (tables is None or is_shared(tables[0]))
 
     def _is_fatal(self, change: Difference, record: SchemaRecord, digest: str) -> bool:
-        if change.harm in (VOLATILE, *MISPLACES_FILES):  # the digest may not show this change
+        if change.harm in MISPLACES_FILES:  # the digest may not show this change
             return True
         if record.accepted[-1:] == (digest,):
             return False

@@ -8,7 +8,7 @@ from dataclasses import field, fields, replace
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..backends.placement import database_scale, outboxes_beside
+from ..backends.placement import outboxes_beside
 from ..base import limits
 from ..base.lazy_dataclass import Frozen
 from ..errors import SomaError
@@ -120,7 +120,7 @@ class Table(Frozen):
     """A slot, a state machine or the jobs of a cell.
 
     * `cell`: the stored path of its cell, and `cell_name` that cell's current name.
-    * `kept`: whether its rows outlive the process, on disk or on other nodes.
+    * `kept`: whether its rows outlive the process.
     * `states`: a machine's current state names by their stored ones, the initial state first.
     * `counters`: the cells whose `next_id` gives its keys, each with a handler that draws them.
       If `ids` is "values", they are those of the ids in its values.
@@ -182,6 +182,7 @@ class Declaration(Frozen):
     """What decides how a table can be deployed, but not whether its rows fit.
 
     `transitions` have the stored names of their states, and so have the `Blocks` in `timeouts`.
+    `is_persistent` stops a rollback to Soma 0.8 or older that would not load a slot's rows.
     """
 
     properties: tuple[str, ...] = ()
@@ -241,15 +242,6 @@ class Schema(Frozen):
         """
         return self.edition is not None
 
-    def is_on_disk(self, name: str) -> bool | None:
-        """Return whether a node without PostgreSQL keeps a table, if that was recorded."""
-        table = self.tables[name]
-        if self.declarations is None or (table.kind == SLOT and name not in self.declarations):
-            return None
-        deciding = [self.declarations[name]] if table.kind == SLOT else self.declarations.values()
-        is_persistent = any(declared.is_persistent for declared in deciding)
-        return table.kept and (is_persistent or table.cell in self.scales)
-
     def converts(self, name: str) -> bool:
         """Return whether a migration of a slot's cell converts its rows."""
         own = self.steps.get(self.tables[name].cell, {}).values()
@@ -281,9 +273,7 @@ class Schema(Frozen):
 def schema_of(spec: ProgramSpec) -> Schema:
     """Return the schema of a compiled program."""
     cells = [cell for cell in spec.all_cells if cell.soma_kind not in ("test", "type")]
-    slots = [slot for cell in cells for slot in cell.soma_slots.values()]
-    has_disk = any(rules_of(slot.props).persistent for slot in slots)
-    tables = dict(table for cell in cells for table in _tables(spec, cell, has_disk))
+    tables = dict(table for cell in cells for table in _tables(spec, cell))
     for name, constraint in dict.fromkeys(
         one for cell in cells for one in _constraints(spec, cell)
     ):
@@ -341,19 +331,15 @@ def _rekeyed_runs(cell: type[Cell]) -> Iterator[tuple[str, SlotMigration]]:
 
 def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
     for slot in cell.soma_slots.values():
-        properties = (
+        properties = [
             f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
             for prop in slot.props
-        )
-        yield (
-            slot.table,
-            Declaration(
-                (*sorted(properties),),
-                (*sorted(map(str, slot.indexes)),),
-                (),
-                rules_of(slot.props).persistent,
-            ),
-        )
+        ]
+        is_persistent = rules_of(slot.props).persistent
+        if is_persistent and "persistent" not in properties:  # the word makes no new version
+            properties.append("persistent")
+        indexes = sorted(map(str, slot.indexes))
+        yield slot.table, Declaration((*sorted(properties),), (*indexes,), (), is_persistent)
     for machine in cell.soma_machines.values():
         edges = () if cell.soma_steps(machine.name) else machine.arrows
         ends = ((machine.stored(edge.source), machine.stored(edge.target)) for edge in edges)
@@ -400,12 +386,12 @@ def _scales(cells: list[type[Cell]]) -> Iterator[tuple[str, Scale]]:
             yield cell.soma_path, Scale(scale.consistency, shards, scale.replicas, scale.tolerance)
 
 
-def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tuple[str, Table]]:
+def _tables(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, Table]]:
     path, sources = cell.soma_path, spec.storage.id_sources
-    owner, retained = (path, cell.soma_name), has_disk or database_scale(cell) is not None
+    owner = path, cell.soma_name
     for slot in cell.soma_slots.values():
         rules = rules_of(slot.props)
-        table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent or slot.shared)
+        table = Table(SLOT, *owner, slot.name, slot.type_text, rules.persistent)
         ttl, is_confirmed = lifetime_of(slot.props)
         table = replace(table, constrained=slot.constrained, ttl=ttl, expires_existing=is_confirmed)
         for flow in (flow for flow in cell.soma_workflows if flow.runs == slot.name):
@@ -417,10 +403,10 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
         steps = cell.soma_steps(machine.name)
         states = {machine.stored(state): state for state in machine.states if state not in steps}
         counters = sources.get(machine.table, {})
-        yield machine.table, Table(MACHINE, *owner, machine.name, "", retained, states, counters)
+        yield machine.table, Table(MACHINE, *owner, machine.name, states=states, counters=counters)
     if cell.soma_stores:
         calls = tuple((name, count) for by, name, count in spec.storage.enqueued if by == path)
-        jobs = Table(JOBS, *owner, kept=retained, calls=calls)
+        jobs = Table(JOBS, *owner, calls=calls)
         yield f"{path}.#outbox", replace(jobs, has_secrets=bool(cell.soma_secret_jobs))
 
 

@@ -17,7 +17,7 @@ SEVERAL = 2
 """The number of members from which every harmful change applies."""
 
 STOP = "stop all nodes, then start them with the new version"
-_MERGE = f"{STOP}: each member of a cluster merges its rows, or warns that they conflict"
+_MERGE = f"{STOP}: each member of a cluster merges its rows, or exits if they may conflict"
 _FRESH = "take a backup with the old version, and restore it into a fresh cluster"
 
 

@@ -259,8 +259,6 @@ class Cell:
     """Whether the nodes on PostgreSQL share the cell although it has no `scale`."""
     soma_local: ClassVar[bool] = False
     """Whether the cell is declared to stay on its node."""
-    soma_unshared: ClassVar[tuple[str, ...]] = ()
-    """What each node of a cluster has for itself in this cell, although that is not declared."""
     soma_stores: ClassVar[bool] = False
     soma_counters: ClassVar[tuple[str, ...]] = ()
     """The paths of removed cells whose ids its handlers continue."""

@@ -67,9 +67,6 @@ class StorageSpec(Protocol):
     @property
     def batched_handlers(self) -> frozenset[str]: ...
 
-    @property
-    def machine_tables(self) -> Mapping[str, str]: ...
-
 
 class KeyCheck(Protocol):
     """The part of `Codecs` that slots need."""

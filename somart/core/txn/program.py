@@ -179,11 +179,6 @@ class ProgramSpec:
         return tuple(found)
 
     @property
-    def machine_tables(self) -> dict[str, str]:
-        """The name of each state machine, by the name of its table."""
-        return {m.table: m.name for cell in self.all_cells for m in cell.soma_machines.values()}
-
-    @property
     def has_interior(self) -> bool:
         """Whether a live cell has an interior, whose handlers `soma run` can then call."""
         return any(cell.soma_children for cell in self.live)

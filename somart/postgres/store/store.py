@@ -138,8 +138,12 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
 
     async def stored_rows(self, name: str) -> int:
         """See `Store.stored_rows`."""
+        return await self.database_rows(name) + await self.local.stored_rows(name)
+
+    async def database_rows(self, name: str) -> int:
+        """Return how many rows the databases have of any table. Raises SomaError."""
         counts = [await pool.execute(STORED_ROWS, name) for pool in self._pools_of(name)]
-        return sum(int(rows[0][0]) for rows in counts) + await self.local.stored_rows(name)
+        return sum(int(rows[0][0]) for rows in counts)
 
     def _pools_of(self, name: str) -> list[Pool]:
         """Return the databases that together have each row of any table once."""

@@ -27,7 +27,7 @@ from ...core.node.listeners import BACKLOG, listen, listen_for_metrics, websocke
 from ...core.node.options import MAX_PORT
 from ...core.node.shutdown_signals import ShutdownController, SignalHandlers, wakeup_socketpair
 from ...core.txn.program import served_cell
-from ..database_checks import local_slots
+from ..database_checks import local_data
 from .channel import (
     ACCEPTING,
     FAILED,
@@ -113,10 +113,10 @@ class Supervisor:
     def __init__(
         self, spec: ProgramSpec, options: ServeOptions, log: ServerLog, serve: Serve
     ) -> None:
-        if local := local_slots(spec):
+        if local := local_data(spec):
             raise StartupError(
-                f"workers cannot share the data directory of '{local[0]}': remove `local` from the "
-                "slot, make it [ephemeral], or run separate nodes instead of --workers"
+                f"workers cannot share the data directory of {local[0]}: remove `local`, or run "
+                "separate nodes instead of --workers"
             )
         self._options = options
         self._log = log

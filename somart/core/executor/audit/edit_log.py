@@ -59,11 +59,11 @@ class EditLog:
     def _declare(self, view: SlotView) -> TableHandle:
         """Return a table that is as durable and as widely shared as the slot's own."""
         table = view.slot.table
-        is_persistent = self._app.is_persistent(view.cell)
+        is_persistent = view.slot.rules.persistent
         if table.strong or table.remote or table.merges_increments:
             suffix = EDITS
-        elif not view.slot.rules.persistent:
-            suffix, is_persistent = EPHEMERAL_EDITS, False
+        elif not is_persistent:
+            suffix = EPHEMERAL_EDITS
         else:
             is_local = any(prop.name == "local" for prop in view.decl.props)
             suffix = LOCAL_EDITS if is_local else EDITS

@@ -22,11 +22,11 @@ from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...backends.placement import ANSWERS, strong_tables_of
+from ...backends.placement import ANSWERS, has_durable_data, strong_tables_of
 from ...base.key_digest import key_digest
 from ...errors import SomaError
 from ...model.program_spec import HandlerInfo
-from ...model.slot_properties import SlotRules, rules_of
+from ...model.slot_properties import SlotRules
 from ...policies.claim_digests import are_alike
 from ...storage.fetching import gather
 from ...storage.interface import TableHandle
@@ -153,8 +153,7 @@ class IdempotencyStore:
         shared: bool = False,
     ) -> None:
         """With `shared`, all responses are stored in `#answers`."""
-        slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
-        persistent = any(rules_of(slot.props).persistent for slot in slots)
+        persistent = any(map(has_durable_data, spec.all_cells))
         rules = SlotRules(persistent=persistent, ttl=RETENTION_MS)
         self._engine: Store = engine
         self._strong_names = strong_tables_of(spec)

@@ -21,7 +21,7 @@ from ...values import Value, operand_type_name, text
 from ...values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
 from ..outbox.run_host import MachineRuns
 from ..outcomes.caught_failures import result_of, unless_failed
-from ..owner import Owner, RowGuard, StorageHost
+from ..owner import Owner, RowGuard
 from ..transaction import CURRENT, Transaction, fetched
 from .arrivals import BY_ARRIVAL, arrival_key
 
@@ -38,7 +38,7 @@ class Machine:
         self.decl = decl
         self.cell = cell
         engine = cell.app.engine
-        rules = SlotRules(persistent=cell.app.persistent)
+        rules = SlotRules(persistent=True)
         name = decl.table
         self.table = engine.table(name, rules)
         self._timed = timed_states(type(cell), decl)
@@ -227,17 +227,6 @@ def timeouts_of(cell: type[Owner], decl: MachineDecl, state: str) -> dict[str, T
     """Return the timeouts of a state by their stored keys."""
     own = (info for info in cell.soma_timers if info.state == state)
     return keyed_timeouts(cell.soma_path, decl.stored(state), own)
-
-
-def volatile_machines(app: StorageHost) -> tuple[str, ...]:
-    """Return the state machines whose states are lost on restart.
-
-    If the program has no persistent slot, those are all but the ones in strong memory.
-    """
-    if app.persistent:
-        return ()
-    stored: frozenset[str] = getattr(app.engine, "strong_names", frozenset())
-    return tuple(name for table, name in app.spec.machine_tables.items() if table not in stored)
 
 
 def _transition_result(names: dict[str, str]) -> dict[str, Value]:
