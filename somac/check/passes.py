@@ -44,7 +44,6 @@ from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations
 from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
 from .state_machines.transitions import check_state_comparisons, check_state_machines
-from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
 from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
@@ -137,7 +136,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_time_units,
     check_job_timeouts,
     advise,
-    check_durability,
     check_start_hooks,
     check_irrevocable,
     check_unauthenticated_writes,
