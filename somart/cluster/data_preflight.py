@@ -6,6 +6,7 @@ This happens before the engine opens the directory, so a rejected node leaves it
 from __future__ import annotations
 
 import json
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,7 @@ from ..core.backends.sqlite.closed_directory import (
     closed_directory,
     open_exclusively,
 )
+from ..core.backends.sqlite.database import Database
 from ..core.backends.sqlite.member_directory import (
     MEMBERS,
     RAFT_META,
@@ -25,6 +27,7 @@ from ..core.backends.sqlite.member_directory import (
     reject_etcd_member,
     reject_unapplied_log,
 )
+from ..core.backends.sqlite.unstored_counters import store_counters
 from ..core.base.timer_ticks import DUE, TICKS
 from ..core.model.migration_spec import MIGRATIONS
 from ..core.protocols.wire.messages import MemberState
@@ -134,6 +137,9 @@ class DataPreflight:
         """
         if not self._file.exists():
             return
+        if self.has_cluster:
+            with closing(Database(self._file.parent)) as database:
+                store_counters(database)
         connection = self._open()
         try:
             with connection:

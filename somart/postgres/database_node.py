@@ -187,8 +187,9 @@ class DatabaseNode:
         app.loops.needs_restart = self.store.needs_restart
         for warning in per_process_warnings(self._spec, self.store.tables):
             self._log(warning)
-        for name in self._own_ids.keys() & self.store.tables.keys():  # local rows have these ids
-            self.store.skip_ids(self.store.tables[name], self._own_ids[name])
+        for counter in app.counters.values():
+            if counter.name in self._own_ids:  # this node's local rows have these ids
+                app.engine.skip_ids(counter, self._own_ids[counter.name])
         await self.store.local.load()
         self._is_member = is_member
         if is_member:  # a node that cannot write still serves reads, as a running one would

@@ -26,6 +26,8 @@ REMOVED = (
     r"package name shop\.PROGRAM\.(edition|unique_per_handler|isolates_tests)",
     r"package name shop\.PROGRAM\.(strict_job_status|needs_start_hook)",
     r"diagnostic (A301|A303|A305|A345|A347|A348|A351|A360)",
+    # States and jobs are always durable.
+    r"diagnostic (A312|A332)",
     # Former names of modules, and what only the generated code of earlier releases used.
     r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
     r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",

@@ -305,12 +305,8 @@ class ReplicatedStore:
         for table in self._counters:
             table.ready()
             entry = table.entry("next_id")
-            if entry is not None:
-                used[table.name] = int(entry.value)
-            elif table.durable:
-                used[table.name] = 0
-            else:
-                used[table.name] = None  # its last id was lost with the process
+            # Even a durable counter may have been held in RAM by the previous version.
+            used[table.name] = None if entry is None else int(entry.value)
         self.ids.restore(rows, used, self.boot, alone)
         floors = self._early_floors or {}
         self._early_floors = None

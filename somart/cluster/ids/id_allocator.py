@@ -91,7 +91,7 @@ class IdAllocator:
     ) -> None:
         """Restore the stored state.
 
-        `used` holds each counter's last id, or None if it was lost (non-durable memory). `alone`
+        `used` holds each counter's last id, or None if that is not stored. `alone`
         means that the directory has since been used outside a cluster, so ids may have been used
         past the ends of their blocks.
         """

@@ -1,5 +1,6 @@
-"""A cell that stays on its node is reported, and sharing it later loses no row, state or job."""
+"""Sharing a `local` cell loses and hides no row, state or job."""
 
+import json
 import shutil
 
 import pytest
@@ -72,6 +73,7 @@ def versions(tmp_path_factory):
             source = source.replace("    state life", f"{more}    state life")
             source = source.replace(", UNIQUE", ", unique(email)" if level == "strong" else "")
             own = source.replace("TOP", "").replace("NOTES", "local")
+            own = own.replace("cell Accounts", "cell Accounts [local]")
             top = f"scale {{ replicas: 3, consistency: {level} }}"
             shared = source.replace("TOP", top).replace(", NOTES", "")
             built[level, encrypted, more] = [
@@ -92,14 +94,26 @@ def register(node, name=None, email=None):
     post(node, "register", name=name or node.name, email=email or f"{node.name}@example.org")
 
 
-def restart(nodes, package):
+def start_all(nodes, package, merges=False):
     for node in nodes:
-        assert node.stop() == 0
-    for node in nodes:
+        node.stop()
+    for node, other in zip(nodes, [*nodes[1:], nodes[0]], strict=True):
         node.package = package
-        node.start()
+        node.start(*(["--join", other.bus, "--merge"] if merges else []))
+
+
+def restart(nodes, package, merges=False):
+    start_all(nodes, package, merges)
     for node in nodes:
         node.wait_ready()
+
+
+def refusing_node(nodes, package):
+    """Restart all nodes, and return the one that exits."""
+    start_all(nodes, package)
+    (node,) = wait_until(lambda: [node for node in nodes if not node.is_running()], "one exits")
+    assert node.process.wait() == 1
+    return node
 
 
 def warnings_of(node, capsys):
@@ -122,12 +136,8 @@ def test_rows_states_and_jobs_of_all_nodes_are_merged(level, versions, tmp_path,
             register(node)
             post(node, "note", key=node.name)
             post(node, "fill", prefix=f"{node.name}/")
-            for said in (node.log, warnings_of(node, capsys)):
-                assert "warning: each node has its own slot 'accounts'" in said
-                assert "state machine 'life', job queue, next_id() counter of cell 'Acc" in said
-                assert "notes" not in said
         used = max(post(nodes[2], "number")["result"] for _ in range(200))
-        restart(nodes, shared)
+        restart(nodes, shared, merges=level == "eventual")
         post(nodes[0], "open_gate")
         expected = of_nodes(names, greeted=names, secrets=303)
         for node in nodes:
@@ -144,6 +154,22 @@ def test_rows_states_and_jobs_of_all_nodes_are_merged(level, versions, tmp_path,
         assert nodes[1].get("/known") == expected
 
 
+def test_eventual_rows_are_not_merged_unasked(versions, tmp_path):
+    own, shared = versions("eventual")
+    with Cluster(own, tmp_path) as cluster:
+        nodes = cluster.of(2)
+        for node in nodes:
+            register(node, "ann")
+        start_all(nodes, shared)
+        for node in nodes:
+            assert node.process.wait(60) == 1
+            assert "could replace one. Nothing was changed" in node.log
+            assert not list(node.data.glob("set-aside*"))
+        restart(nodes, own)
+        for node in nodes:
+            assert node.get("/known")["emails"] == [f"{node.name}@example.org"]
+
+
 @pytest.mark.parametrize("conflict", ["key", "unique"])
 def test_conflicting_rows_wait_for_the_operator(conflict, versions, tmp_path, capsys):
     own, shared = versions("strong")
@@ -152,11 +178,17 @@ def test_conflicting_rows_wait_for_the_operator(conflict, versions, tmp_path, ca
         register(first)
         register(second)
         register(second, *{"key": ("n1", "other@"), "unique": ("n3", "n1@example.org")}[conflict])
-        restart(nodes, shared)
-        (held,) = [node for node in nodes if "conflict" in warnings_of(node, capsys)]
+        held = refusing_node(nodes, shared)
         assert "conflict with the cluster's in Accounts.accounts" in held.log
         merged = 1 if held is second else 2
-        assert [len(node.get("/known")["journal"]) for node in nodes] == [merged, merged]
+
+        ledger = held.data / "set-aside.json"
+        content = json.loads(ledger.read_text())
+        del content["records"][0]["conflicts"]  # as Soma 0.8.0 has written it
+        ledger.write_text(json.dumps(content))
+        held.start()
+        assert held.process.wait(60) == 1
+        assert "none was merged" in held.log
 
         reader = cluster.add(name="reader")
         shutil.copytree(held.data / "set-aside-1", reader.data)
@@ -165,11 +197,10 @@ def test_conflicting_rows_wait_for_the_operator(conflict, versions, tmp_path, ca
         reader.wait_ready()
         assert len(reader.get("/known")["emails"]) == 3 - merged
 
-        held.stop()
         held.start("--join", (first if held is second else second).bus, "--merge")
         held.wait_ready()
         assert "except for 1 that conflict" in warnings_of(held, capsys)
-        assert [len(node.get("/known")["emails"]) for node in nodes] == [2, 2]
+        assert [len(node.wait_ready().get("/known")["emails"]) for node in nodes] == [2, 2]
 
 
 SALES = """
@@ -199,19 +230,19 @@ cell Base {
 
 @pytest.fixture(scope="module")
 def sales(tmp_path_factory):
-    tops = ("", "scale { replicas: 3, consistency: strong }")
-    return [build(SALES.replace("TOP", top), tmp_path_factory.mktemp("sales")) for top in tops]
+    own = SALES.replace("TOP", "").replace("cell Sales", "cell Sales [local]")
+    shared = SALES.replace("TOP", "scale { replicas: 3, consistency: strong }")
+    return [build(source, tmp_path_factory.mktemp("sales")) for source in (own, shared)]
 
 
-def test_equal_rows_under_one_id_conflict(sales, tmp_path, capsys):
+def test_equal_rows_under_one_id_conflict(sales, tmp_path):
     own, shared = sales
     with Cluster(own, tmp_path) as cluster:
         nodes = cluster.of(2)
         for node in nodes:
             post(node, "order")
-        restart(nodes, shared)
-        (held,) = [node for node in nodes if warnings_of(node, capsys)]
-        assert "1 of them conflict with the cluster's in Sales.orders." in held.log
+        held = refusing_node(nodes, shared)
+        assert "conflict with the cluster's in Sales.orders," in held.log
         assert (held.data / "set-aside-1").exists()
 
 
@@ -226,6 +257,15 @@ def test_other_equal_rows_are_reported_but_block_nothing(sales, tmp_path, capsys
         assert "except for 2 that the cluster already had" in warnings_of(later, capsys)
         assert (later.data / "set-aside-1").exists()
         assert [node.get("/buyers") for node in nodes] == [["n1", "n2"]] * 2
+
+
+def test_a_member_needs_scale_or_local_even_with_one_replica(sales, tmp_path):
+    source = SALES.replace("TOP", "").replace("replicas: 3", "replicas: 1")
+    with Cluster(sales[0], tmp_path) as cluster:
+        node = cluster.of(2)[0]
+        start_all([node], build(source, tmp_path / "unshared"))
+        assert node.process.wait(60) == 1
+        assert "each node would have its own data of cell 'Sales'" in node.log
 
 
 def test_the_two_versions_do_not_connect(versions, tmp_path):

@@ -11,6 +11,7 @@ from somart.core.base import limits
 from somart.core.base.loop_health import LoopHealth
 from somart.core.errors import CONFLICT, SomaError
 from somart.core.jobs.transactions import commit
+from somart.core.node.lifespan import storage_of
 from somart.postgres.database_checks import per_process_warnings
 from tests.backends.postgres.sharded_nodes import compiled
 from tests.support.nodes import ServedNode
@@ -130,7 +131,7 @@ def test_a_loop_is_reported_only_while_it_keeps_failing():
 
 def test_the_ids_of_local_rows_stay_on_their_disk():
     source = """cell Log {
-        memory { lines: Map<String, Int> [persistent, local]  seen: Map<String, Int> }
+        memory { lines: Map<String, Int> [persistent, local]  seen: Map<String, Int> [ephemeral] }
         on add() { lines.set(next_id(), 1) }
     }"""
     assert "Log.#next_id" not in database_tables_of(compiled(source))
@@ -150,7 +151,7 @@ def test_a_job_whose_commit_is_always_rejected_fails():
 
 
 @pytest.mark.slow
-def test_rows_that_are_no_longer_local_are_reported(database_url, tmp_path):
+def test_rows_that_are_no_longer_local_are_not_hidden(database_url, tmp_path):
     source = """cell Notes {
         memory { notes: Map<String, Int> [persistent, local] }
         on put() [POST "/put", public] { notes.set("a", 1) }
@@ -160,5 +161,49 @@ def test_rows_that_are_no_longer_local_are_reported(database_url, tmp_path):
         assert "own rows" not in node.log
     shared = project(tmp_path, source.replace(", local", ""))
     with ServedNode(tmp_path, "a", database_url, program=shared) as node:
-        assert "own rows (Notes.notes: 1) are not in the database" in node.wait_ready().log
-        assert "restored backup" not in node.log
+        assert node.process.wait(60) == 1
+        assert "own rows (Notes.notes: 1) are not in the database" in node.log
+
+
+COUPONS = """cell Coupons {
+    memory { drawn: Map<Int, Int> [local]  OTHER }
+    state coupon { initial: fresh  fresh -> used }
+    on draw() [POST "/draw", public] { drawn.set(next_id(), 1)  drawn.len }
+    on redeem() [POST "/redeem", public] { transition(1, "used") }
+}"""
+SHARED_SLOT = "names: Map<Int, Int>"
+
+
+def coupons(folder, url, source):
+    return ServedNode(folder, "a", url, program=project(folder, source))
+
+
+@pytest.mark.slow
+def test_the_states_of_a_local_cell_without_slots_are_durable(database_url, tmp_path):
+    source = """cell Coupons [local] {
+        state coupon { initial: fresh  fresh -> used }
+        on redeem() [POST "/redeem", public] { transition(1, "used") }
+    }"""
+    for is_first in (True, False):
+        with coupons(tmp_path, database_url, source) as node:
+            assert (node.wait_ready().request("POST", "/redeem").status == 200) == is_first
+    with pytest.raises(SomaError, match="would be lost at a restart"):
+        storage_of(compiled(source), None, database_url)
+
+
+@pytest.mark.slow
+def test_ids_that_move_to_the_database_do_not_repeat(database_url, tmp_path):
+    for count, other in enumerate(("", SHARED_SLOT), 1):
+        with coupons(tmp_path, database_url, COUPONS.replace("OTHER", other)) as node:
+            assert node.wait_ready().call("draw") == count
+
+
+@pytest.mark.slow
+def test_states_do_not_leave_the_database_unasked(database_url, tmp_path):
+    with coupons(tmp_path, database_url, COUPONS.replace("OTHER", SHARED_SLOT)) as node:
+        node.wait_ready().call("redeem")
+    with coupons(
+        tmp_path, database_url, COUPONS.replace("OTHER", f"{SHARED_SLOT} [local]")
+    ) as node:
+        assert node.process.wait(60) == 1
+        assert "the database has rows of Coupons.#machine.coupon" in node.log

@@ -118,7 +118,9 @@ def test_what_stays_on_a_node_is_reported_unless_it_is_declared(part):
     "body",
     [
         f"{LOCAL_ROWS} on add(id: Int) {{ rows.set(id, 1) }}",
+        f"{LOCAL_ROWS} on add() {{ rows.set(next_id(), 1) }} every 1h {{ rows.delete(1) }}",
         "memory { cache: Map<Int, Int> [ephemeral] }",
+        "memory { cache: Map<Int, Int> [ephemeral] } every 1h { cache.delete(1) }",
         "on double(n: Int) { n * 2 }",
     ],
 )
@@ -148,36 +150,13 @@ def test_the_section_of_an_imported_file_has_no_effect(tmp_path):
     assert "scale" not in program_page(program, "shop").markdown
 
 
-@pytest.mark.parametrize(
-    ("before", "after"),
-    [
-        (f"cell Other {{ {ROWS} }}", f"cell Other {{ {ROWS} {SCALE} }}"),
-        (f"cell Other {{\n    {ROWS}\n}}", f"cell Other {{\n    {ROWS}\n\n    {SCALE}\n}}"),
-        *(
-            (
-                f"cell Other{old} {{ {LOCAL_ROWS} every 1s {{ rows.delete(1) }} }}",
-                f"cell Other{new} {{ {LOCAL_ROWS} every 1s {{ rows.delete(1) }} }}",
-            )
-            for old, new in [
-                ("", " [local]"),
-                (" [was Old]", " [local, was Old]"),
-                (" [was Old] [user]", " [was Old] [local, user]"),
-            ]
-        ),
-    ],
-)
-def test_fix_shares_a_cell_or_declares_it_local(before, after, tmp_path):
-    main = project(tmp_path, SHOP, before)
-    assert run_command(["fix", main]) == 0
-    assert (tmp_path / "lib" / "other.cell").read_text() == after
-    assert "W171" not in {d.code for d in check(load(main).program, Manifest())}
-
-
-@pytest.mark.parametrize(("options", "count"), [([], 1), (["--postgres"], 0)])
-def test_deploy_warns_unless_postgresql_shares_the_cell(options, count, tmp_path, capsys):
-    main = project(tmp_path, SHOP, f"cell Other {{ {ROWS} }}")
-    assert run_command(["deploy", "compose", main, *options]) == 0
-    assert capsys.readouterr().err.count("each node has its own slot 'rows'") == count
+@pytest.mark.parametrize("body", [ROWS, f'{LOCAL_ROWS} every 1s {{ print("tick") }}'])
+def test_fix_writes_neither_scale_nor_local(body, tmp_path):
+    other = f"cell Other {{ {body} }}"
+    main = project(tmp_path, SHOP, other)
+    run_command(["fix", main])
+    assert (tmp_path / "lib" / "other.cell").read_text() == other
+    assert run_command(["deploy", "compose", main]) == 1
 
 
 def test_the_section_is_formatted_and_documented():
@@ -190,11 +169,24 @@ def test_the_section_is_formatted_and_documented():
 def test_a_local_slot_does_not_hide_the_ids_or_jobs_of_its_cell(part):
     (warning,) = unshared(f"{SHOP} cell Other {{ {LOCAL_ROWS} {UNSHARED[part]} }}")
     assert f"its own {part} of cell 'Other'" in warning.message
-    assert [edit.text for edit in warning.edits] == [" [local]"]
+
+
+def test_a_timer_that_also_writes_a_shared_slot_is_reported():
+    timer = "every 1s { rows.delete(1)  Shop.buy(1) }"
+    (error,) = unshared(f"{SHOP} cell Other {{ {LOCAL_ROWS} {timer} }}")
+    assert "timer `every 1s`" in error.message
+
+
+def test_local_ids_that_reach_a_shared_slot_are_reported():
+    draws = "on add() { let id = next_id()  rows.set(id, 1)  id }"
+    shop = SHOP.replace("orders.set(n, n)", "orders.set(Other.add(), n)")
+    (error,) = unshared(f"{shop} cell Other {{ {LOCAL_ROWS} {draws} }}")
+    assert "next_id() counter" in error.message
 
 
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 def test_the_fix_never_weakens_the_consistency_of_a_cell(level):
     (warning,) = unshared(f"{SHOP.replace('strong', level)} cell Other {{ {ROWS} }}")
     assert not warning.edits
-    assert "cannot choose its consistency" in warning.fix
+    assert warning.fix.startswith("share it with `scale { replicas: 3, consistency: strong }`")
+    assert warning.fix.endswith("`cell Other [local]`")

@@ -19,6 +19,7 @@ from tests.compiler.verify.verify_programs import lines, machine, report_on
 
 LOG = "memory { log: Map<String, Int> [persistent] }"
 COUPON = machine("initial: fresh fresh -> used", 'on redeem(id: String) { transition(id, "used") }')
+FORGETFUL = COUPON.replace("on redeem", "on reset(id: String) { forget(id) } on redeem")
 ONCE = '[verify.after.used]\nnever = ["used"]\n'
 
 
@@ -27,43 +28,17 @@ def statuses(program: str, toml: str) -> dict[str, str]:
     return {found.property: status_of(found) for found in report_on(program, toml).verdicts}
 
 
-def test_a_property_of_volatile_state_holds_until_a_restart() -> None:
+def test_states_are_durable_without_a_slot() -> None:
     report = report_on(COUPON, ONCE)
-    assert "  ⚠ after('used', state != 'used') — holds until the process exits" in text_report(
-        report
-    )
-    assert [d.message for d in report.diagnostics] == [
-        "the states of 'm' are lost on restart: no slot is [persistent]"
-    ]
-    assert summary_lines(report)[-1] == "Temporal: 1 passed, 0 failed, 1 inconclusive"
-    assert (report.passed, report.has_warnings) == (True, True)
-    kept = report_on(COUPON.replace("state m", f"{LOG} state m"), ONCE)
-    assert [status_of(verdict) for verdict in kept.verdicts] == ["pass", "pass"]
-    assert not kept.diagnostics
+    assert [status_of(verdict) for verdict in report.verdicts] == ["pass", "pass"]
+    assert not report.diagnostics
 
 
 def test_json_reports_inconclusive_results() -> None:
-    report = report_on(COUPON, ONCE)
+    report = report_on(FORGETFUL, ONCE)
     free, once = json.loads(json_report(report))["temporal"][0]["properties"]
     assert ("doubtful" in free, once["doubtful"], once["passed"]) == (False, True, True)
     assert summary(report)["properties"][1]["doubtful"] is True
-
-
-@pytest.mark.parametrize(
-    ("toml", "status"),
-    [
-        ('never = ["lost"]', "pass"),  # a restart leads to no new state
-        ('eventually = ["used"]', "pass"),  # reached again from the initial state
-        ('[verify.after.used]\neventually = ["used"]', "pass"),
-        ('[verify.after.fresh]\nnever = ["lost"]', "pass"),
-        ('ctl = { can = "EF used" }', "pass"),
-        ('ctl = { stays = "AG(used -> AG used)" }', "warning"),
-        ('ctl = { leads = "AG(fresh -> AF used)" }', "pass"),
-    ],
-)
-def test_a_restart_affects_only_dependent_properties(toml: str, status: str) -> None:
-    program = COUPON.replace("fresh -> used", "fresh -> used lost -> lost")
-    assert [*statuses(program, f"[verify]\n{toml}").values()][1:] == [status]
 
 
 def test_a_guard_that_transitions_is_inconclusive() -> None:

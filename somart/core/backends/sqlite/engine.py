@@ -253,7 +253,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def skip_ids(self, table: Table, floor: int) -> None:
         """See `Store.skip_ids`."""
-        self._id_floors[table] = floor
+        self._id_floors[table] = max(floor, self._id_floors.get(table, 0))
 
     def record_key(self, table: Table) -> Key:
         """See `Store.record_key`."""
@@ -287,8 +287,17 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             if table.log and not table.textual:
                 table.textual = not self.database.has_integer_keys(table)
             self._load_lazily(table)
+        self._skip_allocated_ids(self.database)
         self.drop_unused_indexes()
         self._report_disk_health()
+
+    def _skip_allocated_ids(self, database: Storage) -> None:
+        from .unstored_counters import unstored_counters  # lazy: an app in memory has none
+
+        with suppress(SomaError):  # a damaged table is reported when it is used
+            for name, highest in unstored_counters(database).items():
+                if name in self._tables:
+                    self.skip_ids(self._tables[name], highest)
 
     def _load_lazily(self, table: Table) -> None:
         database = self.database

@@ -1,0 +1,1 @@
+"""Data that Soma 0.8.0 has stored for slots without `persistent`."""
