@@ -211,7 +211,7 @@ def test_workers_that_cannot_start_give_one_error(serve):
     local = SOURCE.replace("[ephemeral]", "[persistent, local]")
     for settings, message in (
         ({"url": url_of("nothing", free_port())}, "is unavailable"),
-        ({"source": local}, "workers cannot share the data directory of 'Counter.own'"),
+        ({"source": local}, "workers cannot share the data directory of slot 'Counter.own'"),
     ):
         with serve("--workers", "3", **settings) as node:
             assert node.process.wait(60) == 1

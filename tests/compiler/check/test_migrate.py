@@ -137,7 +137,10 @@ BREAKS = [
         "consistency of 'Jobs' changes from eventual to strong",
     ),
     (
-        ("scale { replicas: 3, consistency: strong }", ""),
+        (
+            "[persistent] }\n    scale { replicas: 3, consistency: strong }",
+            "[persistent, local] }",
+        ),
         "'Bank' is no longer scaled: the nodes' data would diverge",
     ),
     (

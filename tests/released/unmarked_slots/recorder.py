@@ -1,8 +1,9 @@
 """A program whose slots do not say `persistent`, and whose data `data.tar.xz` holds.
 
 With `SOMA=/path/to/soma` of release 0.8.0, `python -m tests.released.unmarked_slots.recorder`
-records that archive again. That release stored such slots under Raft and on PostgreSQL. Under
-`eventual` it held them in RAM, so only the rest of that cluster's data is recorded.
+records that archive again; `PYTHONPATH` must not lead that command to this checkout. That release
+stored such slots under Raft and on PostgreSQL. Under `eventual` it held them in RAM, so only the
+rest of that cluster's data is recorded.
 """
 
 import os

@@ -150,8 +150,8 @@ def test_a_directory_in_use_gives_no_verdict(data, migrate):
 
 
 def test_removing_all_persistent_slots_is_detected(data, migrate):
-    volatile = changed(OLD, {" [persistent]": ""})
-    assert migrate(data, {" [persistent]": ""})[0] == 1
+    volatile = changed(OLD, {"[persistent]": "[ephemeral]"})
+    assert migrate(data, {"[persistent]": "[ephemeral]"})[0] == 1
     with (
         pytest.raises(SchemaMismatch, match=r"no longer be stored .*\(5 rows"),
         started(data, volatile),
