@@ -8,23 +8,22 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...model.slot_properties import SlotRules
-from ...protocols.id_ranges import TABLE
 from ..tables.table import Table
-from ..version_rows import SYSTEM
 
 if TYPE_CHECKING:
     from .database import Storage
 
+_IDS = "#cluster.ids"
 _FRONTIER = "frontier/"
 _DURABLE = SlotRules(persistent=True)
 
 
 def unstored_counters(database: Storage) -> dict[str, int]:
     """Return the highest allocated id of each counter without a row. Raises SomaError."""
-    if SYSTEM + TABLE not in database.table_names():
+    if _IDS not in database.table_names():
         return {}
     highest = {}
-    for key, value, *_ in database.rows(Table(SYSTEM + TABLE, _DURABLE)):
+    for key, value, *_ in database.rows(Table(_IDS, _DURABLE)):
         name = key.removeprefix(_FRONTIER)
         if key.startswith(_FRONTIER) and int(value) > 1 and not database.count(name, 0):
             highest[name] = int(value) - 1
