@@ -25,7 +25,6 @@ from ..resolve.annotations.access_control import credential_source
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.effects import has_external_calls
 from ..resolve.stored.type_facts import declared_types
-from ..resolve.web.error_messages import searched_messages
 from ..resolve.web.event_offers import restricting_offers, socket_events
 from ..resolve.web.request_uses import reads_request_url
 from .analysis.effect_analysis import EffectAnalysis
@@ -137,7 +136,6 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
             for note in cell.annotations
             if note.word == HEADER
         ),
-        "searches_messages": bool(searched_messages(program)),
         "reads_url": reads_request_url(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),

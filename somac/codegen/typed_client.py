@@ -23,7 +23,6 @@ from ..frontend.syntax.printer import params_text, type_text
 from ..resolve.annotations.access_control import SIGNED, key_header, names_of
 from ..resolve.annotations.routes import (
     EMBED,
-    START_HOOKS,
     cells_with_handlers,
     route_of,
     routed_cells,
@@ -37,6 +36,7 @@ from ..resolve.annotations.wire_options import (
     wire_options,
 )
 from ..resolve.stored.constant_values import param_default
+from ..resolve.web.served_handlers import SOCKET, is_served
 from .descriptions.response_types import ResponseAnalysis
 from .naming.name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .naming.routines import Routines
@@ -175,7 +175,7 @@ class _ClientBuilder:
         prefix = "" if served else f"{cell.name}/"
         names = NameAllocator(("close",))
         methods = []
-        for handler in self._handlers(cell, served):
+        for handler in self._handlers(cell):
             wanted = "close_" if handler.name == "close" else attribute_name(handler.name)
             methods.append(self._method(handler, prefix, names.fresh(wanted)))
         return ClientClass(name, cell.name, methods)
@@ -184,17 +184,14 @@ class _ClientBuilder:
         """Allocate the name that a cell's client has whichever cell is served."""
         return self._namer.fresh(f"{class_name((cell,))}Client")
 
-    def _handlers(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
+    def _handlers(self, cell: n.Cell) -> Iterator[n.Handler]:
         """Yield the handlers that a client can call, excluding streams and signed webhooks."""
-        handlers = handlers_of(cell)
-        hooks = [name for name in START_HOOKS if name in handlers and not handlers[name].params]
-        hidden = {CATCH_ALL, *(hooks[:1] if served else ())}
-        if any(handler.routes for handler in handlers.values()):
-            hidden = {name for name, handler in handlers.items() if not handler.routes}
-        for name, handler in handlers.items():
+        for name, handler in handlers_of(cell).items():
+            is_callable = is_served(self._routines.program, handler) and name != CATCH_ALL
+            if not is_callable or (name == SOCKET and not handler.routes):
+                continue
             streams = _STREAM in self._responses.of(self._routines.of(handler.body))
-            inner = name.startswith("_") or id(handler.body) in self._routines.inner
-            if not (inner or name in hidden or streams or names_of(handler, SIGNED)):
+            if not (streams or names_of(handler, SIGNED)):
                 yield handler
 
     def _method(self, handler: n.Handler, prefix: str, name: str) -> ClientMethod:

@@ -13,6 +13,7 @@ from ..core.errors import SomaError, type_error
 from ..core.executor.app import App
 from ..core.txn.cell import Cell
 from ..core.txn.outcomes.caught_failures import as_helper
+from ..core.txn.outcomes.error_responses import with_error_rollback
 from ..core.txn.program import ProgramSpec
 from ..core.txn.slots.file_store import TESTED_READER, loaded
 from ..core.validation.claims import check_guards, stated_request
@@ -148,7 +149,7 @@ class Scenario:
         info = cell.soma_handlers[name]
         check_guards(info, self._request)
         typed = self.portal.value.codecs.arguments(info, args)
-        method = getattr(cell, info.method)
+        method = with_error_rollback(info, getattr(cell, info.method))
         if info.inner or name.startswith("_"):
             method = as_helper(method)
         return self._run(cell, name, method, typed, Identity.of(self._request))

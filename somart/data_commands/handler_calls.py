@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from ..core.errors import SomaError
 from ..core.txn.cell import Cell
+from ..core.txn.outcomes.error_responses import with_error_rollback
 from ..core.txn.transaction import drive
 from ..core.validation.claims import check_guards
 from ..core.validation.handler_signature import ContractRegistry
@@ -48,4 +49,5 @@ class HandlerCalls:
         if self._request is not None:
             check_guards(info, self._request)
         given = arguments_of(self._contracts.of(info), [*map(to_python, args)], {})
+        method = with_error_rollback(info, method)
         return method(*with_request(info, given, self._request or request_value(COMMAND_LINE)))

@@ -7,6 +7,7 @@ from ..core.base.url_credentials import redacted
 from ..core.errors import type_error
 from ..core.std.web.client_sockets import CONNECT_SECONDS
 from ..core.txn.outcomes.error_values import returned_error
+from ..core.txn.outcomes.failed_requests import failed_request
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.json_codec import json_or_text, parse_if_json
@@ -80,14 +81,18 @@ async def _fetch(
     try:
         response = await send(request)
     except HTTPFailure as failure:
-        return returned_error(
+        return _failure(
             {"error": f"{redacted(request.url)}: {_MESSAGES[failure.cause].format(failure)}"}
         )
     if response.is_undelivered:
-        return returned_error(response.delivery_failure())
+        return _failure(response.delivery_failure())
     if response.status >= 400:
         shown = response.url if response.redirected else request.url
-        return returned_error({"error": f"{redacted(shown)}: status code {response.status}"})
+        return _failure({"error": f"{redacted(shown)}: status code {response.status}"})
     data = bytes(response.body.data)
     text = body_text(data, response.headers.get("content-type", ""), response.body.truncated)
     return data.decode("utf-8", "replace") if text is None else text
+
+
+def _failure(error: dict[str, Value]) -> dict[str, Value]:
+    return failed_request(returned_error(error))

@@ -18,6 +18,7 @@ from ..core.errors import type_error
 from ..core.model.http_options import REQUEST_OPTIONS, STREAM_OPTIONS
 from ..core.std.streamed_files import safe_media_type
 from ..core.txn.outcomes.error_values import returned_error
+from ..core.txn.outcomes.failed_requests import failed_request
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.argument_checks import is_function
@@ -64,7 +65,7 @@ async def http_request(*args: Value) -> Value:
         error: dict[str, Value] = {"status": 0, "error": f"{redacted(url)}: {why}"}
         if request.is_untrusted and failure.cause in _FAULTS_OF_URL:
             error["retry"] = False
-        return returned_error(error)
+        return failed_request(returned_error(error))
     body = response.body
     head = {"status": response.status, "headers": response.headers, "url": response.url}
     if isinstance(body, StreamSink):
@@ -75,9 +76,10 @@ async def http_request(*args: Value) -> Value:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
     content = body_of(bytes(body.data), response.headers.get("content-type", ""))
     if response.is_undelivered:
-        return {**head, **content, **response.delivery_failure()}
-    if response.status < 400:
-        note_body(content["body"])
+        return failed_request({**head, **content, **response.delivery_failure()})
+    if response.status >= 400:
+        return failed_request({**head, **content})
+    note_body(content["body"])
     return {**head, **content}
 
 

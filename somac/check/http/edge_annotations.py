@@ -21,8 +21,7 @@ from ...resolve.annotations.rate_limits import (
     period_of,
     rate_limit_notes,
 )
-from ...resolve.annotations.routes import START_HOOKS
-from ...resolve.code.jobs import internal_handlers
+from ...resolve.web.served_handlers import is_served
 from ..context import error
 
 Problem = tuple[str, str] | None
@@ -60,7 +59,7 @@ def _rate_limit_errors(
             problem = "a WebSocket message has no status", f"use `{FAILURES}` only on routes"
         if not problem and any(_counter(other) == _counter(note) for other in notes[:position]):
             problem = "another limit has the same period and key", "keep only one"
-        if not problem and handler is not None and not has_clients(program, cell, handler):
+        if not problem and handler is not None and not is_served(program, handler):
             problem = "no client calls this handler", "put the limit on its routes, or their cell"
         if problem:
             message = f"rate limit of '{owner.name}': {problem[0]}"
@@ -69,13 +68,6 @@ def _rate_limit_errors(
 
 def _counter(note: n.Annotation) -> tuple[int, set[str]] | None:
     return (period_of(note.names[1]), set(note.names[2:])) if len(note.names) >= 3 else None
-
-
-def has_clients(program: Program, cell: n.Cell, handler: n.Handler) -> bool:
-    """Return whether clients can call a handler, by a route or by its name."""
-    is_startup = handler.name in START_HOOKS and not handler.params
-    is_private = handler.name.startswith("_") or id(handler.body) in internal_handlers(program)
-    return any(cell is live for live in program.live) and not (is_startup or is_private)
 
 
 def _rate_problem(program: Program, note: n.Annotation) -> Problem:

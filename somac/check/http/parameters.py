@@ -19,8 +19,8 @@ from ...frontend.text_edits import Edit
 from ...resolve.annotations.access_control import SIGNED, names_of
 from ...resolve.annotations.routes import EMBED, max_body_of
 from ...resolve.annotations.wire_options import fits_query, is_file, is_scalar, parameter_sources
+from ...resolve.web.served_handlers import is_served
 from ..context import diagnose, error
-from .edge_annotations import has_clients
 
 _KIND = "invalid_route"
 _TOKEN = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]*")
@@ -100,13 +100,13 @@ def _takes_file(program: Program, kind: n.TypeRef) -> bool:
 
 
 def forms_without_routes(program: Program) -> Iterator[Diagnostic]:
-    """Warn of each handler that takes a `Form<T>` and is served by name."""
+    """Report each signal that takes a `Form<T>` and is served by name."""
     for cell in program.live:
         for handler in sections(cell, n.Handler):
             is_unrouted = not handler.routes and takes_form(program, handler)
-            if is_unrouted and has_clients(program, cell, handler):
+            if is_unrouted and is_served(program, handler):
                 message = f"'{handler.name}' has no route, so its `Form` cannot read a submission"
-                fix = f'add `[POST "/{handler.name}"]`, or name a helper `_{handler.name}`'
+                fix = f'add `[POST "/{handler.name}"]`, or remove its signal from the face'
                 yield diagnose("A469", message, handler, fix)
 
 

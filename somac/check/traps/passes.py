@@ -23,6 +23,7 @@ from .slot_kinds import check_slot_kinds
 from .statements import check_statements
 from .strings import check_strings
 from .syntax import check_syntax
+from .undone_writes import check_undone_writes
 from .untrusted_urls import check_untrusted_urls
 from .unused_values import check_unused_values
 from .unvalidated_input import check_stored_input
@@ -42,6 +43,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_slot_kinds(context)
     yield from check_propagation(context)
     yield from check_responses(context)
+    yield from check_undone_writes(context)
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_untrusted_urls(context)

@@ -1,19 +1,14 @@
-"""HTTP responses that look like failures, but neither stop their caller nor roll anything back."""
+"""Responses that their caller discards, and searches in the message of an error response."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from collections.abc import Iterator
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import RESPONSE_BUILDERS, Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.syntax.foreign_syntax import code_only
 from ...frontend.text_edits import Edit
-from ...resolve.annotations.routes import COMMIT_ON_ERROR
 from ...resolve.code.bodies import Body
-from ...resolve.code.effects import Operation
 from ...resolve.web.error_messages import searched_messages
 from ..context import CheckContext
 from .findings import insert, trap
@@ -22,25 +17,22 @@ from .statements import discarded
 
 
 def check_responses(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the responses that are discarded, and the error statuses that follow a write."""
+    """Yield the responses that are discarded."""
     resolution = context.resolution
     building = [body for body in context.bodies if any(map(_is_response, resolution.nodes(body)))]
     for body in context.effects.graph.reaching(building):
         if body.cell.kind != "test":
             yield from _discarded(context, body)
-            yield from _committed_errors(context, body)
 
 
 def check_searched_messages(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the searches that keep an error handler's messages in the runtime's own words."""
-    program = context.program
-    for node in searched_messages(program):
-        message = "because of this search, `message` names slots and constructs of the language"
-        fix = "search in `detail`, which always does; `message` is then worded for clients"
+    """Yield the searches in an error's `message` for what only its `detail` has."""
+    for node in searched_messages(context.program):
+        message = "this searches in `message` for the runtime's own wording, which it never has"
+        fix = "search in `detail`, and keep sending `message` to clients"
         edit = Edit(node.span.end - len(node.name), node.span.end, "detail")
-        yield trap(
-            "A497", message, node, fix, *([edit] if node.span.text.endswith(node.name) else [])
-        )
+        edits = [edit] if node.span.text.endswith(node.name) else []
+        yield trap("A497", message, node, fix, *edits)
 
 
 def _is_response(node: n.Node) -> bool:
@@ -111,54 +103,3 @@ def _as_failures(responses: list[n.Call], use: n.Node) -> list[Edit]:
                 if call.span.source is use.span.source:
                     edits.append(Edit(call.span.start, call.span.start + len(call.name), "fail"))
     return edits if len(edits) == len(responses) else []
-
-
-def _committed_errors(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    handler = body.handler
-    if handler is None or COMMIT_ON_ERROR in handler.annotations:
-        return
-    if context.types.signatures.is_job(body) and not handler.routes:
-        return  # the status fails the job
-    returned = set(map(id, _responses(context, body, body.root)))
-    pending: list[tuple[n.Node, ...]] = [(body.root,)]
-    while pending:
-        *_, node = path = pending.pop()
-        pending += ((*path, child) for child in reversed(children(node)))
-        built = _responses(context, body, node) if isinstance(node, n.Call) else ()
-        status = returned.intersection(map(id, built)) and _error_status(context, body, node)
-        if status and (write := _earlier_write(context, body, path)):
-            place = f"{write.node.span.source.path}:{write.node.site.line}"
-            message = f"this responds with {status}, but the write at {place} is still committed"
-            fix = f"declare `[{COMMIT_ON_ERROR}]` if the write must stay, or else test before it"
-            yield trap("A481", message, node, fix, _annotated(handler))
-
-
-def _earlier_write(context: CheckContext, body: Body, path: Sequence[n.Node]) -> Operation | None:
-    """Return a write that may run before the last node of a `path` from the body's root.
-
-    A write whose outcome decides on the response, as in `if !rows.delete(id)`, does not count.
-    """
-    branches = (node for node in path if isinstance(node, n.If | n.Match))
-    tested = {x.name for one in branches for x in walk(children(one)[0]) if type(x) is n.Name}
-    repeats = False
-    earlier: list[n.Node] = []
-    for parent, child in pairwise(path):
-        if isinstance(parent, n.Block):
-            at = next(at for at, statement in enumerate(parent.statements) if statement is child)
-            earlier += parent.statements[:at] + (parent.statements[at + 1 :] if repeats else ())
-        repeats = isinstance(parent, n.For | n.While)
-    kept = (one for one in earlier if not (isinstance(one, n.Let) and one.name in tested))
-    nodes = (node for statement in kept for node in walk(statement, _may_continue))
-    operations = context.effects.within(body, nodes)
-    return next((one for one in operations if one.effects & Effect.WRITE_DATA), None)
-
-
-def _may_continue(node: n.Node) -> bool:
-    return not (isinstance(node, n.Block) and any(type(one) is n.Return for one in node.statements))
-
-
-def _annotated(handler: n.Handler) -> Edit:
-    header = code_only(handler.span.source.text)[: handler.body.span.start].rstrip()
-    if header.endswith("]"):
-        return insert(len(header[:-1].rstrip(", \n")), f", {COMMIT_ON_ERROR}")
-    return insert(len(header), f" [{COMMIT_ON_ERROR}]")

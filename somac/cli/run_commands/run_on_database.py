@@ -12,6 +12,7 @@ from somart.core.executor.app import App
 from somart.core.executor.command_line_arguments import EntryCall
 from somart.core.node.backend_interface import DatabaseStorage
 from somart.core.node.lifespan import loaded_app
+from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import ProgramSpec
 from somart.core.values import Value
 
@@ -43,4 +44,4 @@ async def _invoke(app: App, entry: EntryCall) -> Value:
         return await app.invoke(entry.cell, entry.handler, entry.args, PYTHON, entry.caller)
     info, method = app.lookup(cell.soma_name, entry.handler, near=cell)  # of an interior cell
     with call_scope(entry.cell, entry.handler, PYTHON, entry.caller):
-        return await app.run(cell, info.is_async, method, entry.args)
+        return await app.run(cell, info.is_async, with_error_rollback(info, method), entry.args)

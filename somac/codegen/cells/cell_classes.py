@@ -48,7 +48,9 @@ from ...resolve.code.jobs import batched_jobs, is_outside, is_unique
 from ...resolve.data_flow.state_exits import jobs_by_state, timeout_identity
 from ...resolve.stored.runtime_types import runtime_type
 from ...resolve.stored.stored_names import stored_name, stored_names
+from ...resolve.web.error_statuses import rolls_back_on_error
 from ...resolve.web.progress_streams import stream_calls
+from ...resolve.web.served_handlers import is_served, only_fetches
 from ...typecheck import infer
 from ...workflows.encryption import job_protection
 from ..analysis.proved_results import ResultProofs
@@ -530,7 +532,7 @@ class CellLowering:
             "requests": program.requests(handler),
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,
-            "inner": id(handler.body) in self._routines.inner,
+            **self._serving_facts(handler, routine),
             "affinity": affinity_of(program, routine.source),
             "runs_as": runs_as(self._routines, routine.source),
             "sources": {
@@ -547,6 +549,21 @@ class CellLowering:
         }
         given = {name: value for name, value in facts.items() if value}
         return given if routine.changes else {**given, "changes": False}
+
+    def _serving_facts(self, handler: n.Handler, routine: Routine) -> dict[str, bool]:
+        """Return who can call a handler, and what limits the effects of such a call."""
+        program, body = self._routines.program, routine.source
+        is_inner, has_clients = (
+            id(handler.body) in self._routines.inner,
+            is_served(program, handler),
+        )
+        is_named = has_clients and not handler.routes
+        return {
+            "inner": is_inner,
+            "unserved": not (has_clients or is_inner or handler.name.startswith("_")),
+            "only_fetches": is_named and routine.changes and only_fetches(program, body),
+            "rolls_back_on_error": rolls_back_on_error(program, body),
+        }
 
     def _result_type(self, routine: Routine) -> str | None:
         returns = self._module.responses.value(routine)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.program import Program, handlers_of
 from ...frontend.syntax.comments import comment_above
-from ...resolve.annotations.routes import unrouted_handlers
+from ...resolve.web.served_handlers import is_served
 
 _SENTENCE_END = re.compile(r"\.\s+(?![a-z])|\.$|\n\s*\n")
 
@@ -34,11 +34,10 @@ def api_comments(program: Program) -> dict[str, str]:
 
 
 def _declarations(program: Program) -> Iterator[tuple[str, n.Node]]:
-    helpers = set(map(id, unrouted_handlers(program)))
     for cell in program.cells:
         yield cell.name, cell
         for name, handler in handlers_of(cell).items():
-            if id(handler) not in helpers and not name.startswith("_"):
+            if is_served(program, handler):
                 yield f"{cell.name}.{name}", handler
     for name, record in program.own_records.items():
         yield from ((f"{name}.{field.name}", field) for field in record.fields)

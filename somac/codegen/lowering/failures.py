@@ -1,15 +1,17 @@
-"""Lowers `try` and `?`.
+"""Lowers `try`, `?` and the tests of a job's requests.
 
 let r = try { f() }     →       try: r = ops.succeeded(self.f())
                                 except FAILURES as _error: r = ops.failed(_error)
 let v = r?              →       if ops.propagates(r): return r
                                 v = ops.unwrap(r)
+reply.status            →       ops.entry(self.soma_tested(reply, "status"), "status")
 """
 
 from __future__ import annotations
 
 from ...frontend import nodes as n
 from ..analysis import type_inference as k
+from ..python.literals import string
 from ..python.py_expr import (
     DROP,
     RETURN,
@@ -78,3 +80,11 @@ def propagate(lowering: Lowering, node: n.Propagate) -> PyExpr:
         else:
             lowering.deliver(PyExpr(f"self.soma_passed_on({name})" if fails else name), RETURN)
     return PyExpr(f"ops.unwrap({name})")
+
+
+def tested(value: PyExpr, field: str) -> PyExpr:
+    """Return a value whose `field` is about to be read, and which may be a failed request."""
+    if value.error:
+        return value
+    text = f"self.soma_tested({value.text}, {string(field)})"
+    return PyExpr(text, value.kind, static=value.static, looks_up=value.looks_up)

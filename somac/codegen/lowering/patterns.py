@@ -8,11 +8,16 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from somart.core.model.http_options import OUTCOME_FIELDS
+
 from ...frontend import nodes as n
 from ...frontend.syntax.shorthands import is_unnamed
+from ...resolve.web.request_tests import may_test_requests
 from ..analysis import type_inference as k
 from ..analysis.type_inference import INTS
 from ..python.literals import float_literal, integer, string
+from ..python.py_expr import PyExpr
+from .failures import tested
 from .files import pattern_field
 from .state import Lowering
 
@@ -39,7 +44,7 @@ def pattern_tests(
             f"{entered}.startswith({string(pattern.prefix)})",
         ]
     if isinstance(pattern, n.MapPattern):
-        tests = [f"isinstance({context}, dict)"]
+        tests = [f"isinstance({_tested(lowering, pattern, context)}, dict)"]
         for name, inner in pattern.fields:
             key = string(name)
             tests += pattern_tests(
@@ -58,6 +63,15 @@ def pattern_tests(
     if isinstance(pattern, n.Wildcard | n.Binding):
         return []
     assert_never(pattern)
+
+
+def _tested(lowering: Lowering, pattern: n.MapPattern, context: str) -> str:
+    """Return the value of a pattern that may test the outcome of a job's request."""
+    value = PyExpr(context)
+    if may_test_requests(lowering.routines.program, lowering.routine.source):
+        for name, _ in pattern.fields:
+            value = tested(value, name) if name in OUTCOME_FIELDS else value
+    return value.text
 
 
 def _literal_test(lowering: Lowering, value: n.Literal | n.Unit, context: str, kind: str) -> str:

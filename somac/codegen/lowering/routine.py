@@ -12,6 +12,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
 from ...resolve.web.download_checks import granted_statements
+from ...resolve.web.request_tests import outcome_reads
 from ..analysis import type_inference as k
 from ..analysis.checked_types import refined
 from ..python.py_expr import (
@@ -103,7 +104,13 @@ class RoutineLowering(Lowering):
     def _unconverted(self, node: n.Node) -> PyExpr:
         if id(node) in self.substitutes:
             return self.substitutes[id(node)]
-        return self.queries.lower(node) if node in self.queries else self.unplanned(node)
+        ex = self.queries.lower(node) if node in self.queries else self.unplanned(node)
+        field = self._outcome_reads.get(id(node))
+        return ex if field is None else failures.tested(ex, field)
+
+    @cached_property
+    def _outcome_reads(self) -> dict[int, str]:
+        return outcome_reads(self.routines.program, self.routine.source)
 
     def unplanned(self, node: n.Node) -> PyExpr:
         assert isinstance(node, n.Expr)

@@ -35,6 +35,9 @@ from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.web.download_checks import granted_statements
+from ...resolve.web.error_statuses import rolls_back_on_error
+from ...resolve.web.request_tests import may_test_requests
+from ...resolve.web.served_handlers import is_served, only_fetches
 from ...typecheck.uses.file_uses import file_uses
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
@@ -110,6 +113,8 @@ class Summaries:
         yield rights.is_restricted(body), rights.may_be_system(body), rights.kept_slots(body)
         yield bool(routines.graph.callers(body)), id(body.root) in routines.inner
         yield routine.handler and is_server_hook(program, routine.handler)
+        yield routine.handler and is_served(program, routine.handler), only_fetches(program, body)
+        yield rolls_back_on_error(program, body), may_test_requests(program, body)
         yield is_in_condition(routines, body), id(body.root) in self.bounded
         yield id(body.root) in self._pipelines.with_indexed_alternatives
         yield id(body.root) in self._batched, body.root.span.source in program.migration_files

@@ -11,6 +11,7 @@ from somart.core.context.call_context import SYSTEM, Identity, call_scope, field
 from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.cell import Cell
+from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.transaction import CURRENT, drive
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
@@ -134,7 +135,7 @@ class ExampleRunner:
         world.stubs.begin()
         world.rejecting_rules.clear()
         with call_scope(cell.soma_name, info.name, "", caller):
-            result = world.run(getattr(cell, info.method), args)
+            result = world.run(with_error_rollback(info, getattr(cell, info.method)), args)
         return rule in world.rejecting_rules or rule in self._broken(result.state)
 
 

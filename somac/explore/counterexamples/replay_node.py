@@ -28,6 +28,7 @@ from somart.core.schema.start import check_schema_once
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.cell import Cell
 from somart.core.txn.outbox.job_outbox import Job, job_entry
+from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import ProgramSpec, served_cell
 from somart.core.txn.transaction import CURRENT
 from somart.core.validation.handler_signature import start_hook
@@ -161,7 +162,8 @@ class ReplayNode:
             call_scope(cell.soma_path, info.name, VIA, caller),
         ):
             try:
-                await self.app.run(cell, info.is_async, getattr(cell, info.method), args)
+                method = with_error_rollback(info, getattr(cell, info.method))
+                await self.app.run(cell, info.is_async, method, args)
             except SomaError as rejection:
                 error = rejection
         if (error is not None) != step.is_rejected:

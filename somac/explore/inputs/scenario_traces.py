@@ -23,6 +23,7 @@ from somart.core.context.call_context import SYSTEM, Identity, call_scope, field
 from somart.core.errors import FAILURES
 from somart.core.model.program_spec import HandlerInfo, TestBlock
 from somart.core.node.doubles import is_call_of
+from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.transaction import CURRENT, SESSION, drive
 from somart.core.validation.claims import stated_request
 from somart.core.validation.codecs import TESTED_CODECS
@@ -211,7 +212,8 @@ class _Recorder:
         if not info.private and type(cell) in self._model.world.app.spec.live:
             self._is_setting_up = False
         with call_scope(cell.soma_path, name, caller=self._identity(user, info)):
-            result, after = self._try(partial(getattr(cell, info.method), *args))
+            method = with_error_rollback(info, getattr(cell, info.method))
+            result, after = self._try(partial(method, *args))
         if not (action and self._take(action)):
             self._write_directly(after)
         return result

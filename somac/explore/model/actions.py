@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from somart.core.context.call_context import call_scope
 from somart.core.model.program_spec import HandlerInfo
+from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import served_cell
 from somart.core.validation.declared_types import StringType, Type
 from somart.core.validation.handler_signature import start_hook
@@ -201,6 +202,7 @@ class ActionGenerator:
                 _, body = cell.soma_find(info.name) or (None, None)
                 if body is not None and body == self.start_hook:
                     continue
+                body = body and with_error_rollback(info, body)
                 if body is not None and _lacks_caller(info):
                     info, body = _with_request(info, body)
                 type_names = info.types or [""] * len(info.params)

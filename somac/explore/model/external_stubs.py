@@ -28,6 +28,7 @@ from somart.core.model.http_options import STREAM_OPTIONS
 from somart.core.std.numbers import randomness
 from somart.core.std.times.clock import ClockOverride
 from somart.core.txn.outbox.job_failures import error_of
+from somart.core.txn.outcomes.failed_requests import failed_request
 from somart.core.values import Value, text
 
 from ...frontend.catalogue.builtins import BUILTINS, Effect
@@ -163,7 +164,9 @@ class StubEnvironment(ClockOverride):
 
     async def request(self, method: str, url: Value = "", body: Value = None, *_: Value) -> Value:
         """Stand in for `http_get` and `http_post`."""
-        return self._respond(method, text(url), body, with_status=False)
+        response = self._respond(method, text(url), body, with_status=False)
+        has_failed = type(response) is dict and text(response.get("error")).startswith(f"{url}: ")
+        return failed_request(dict(response)) if has_failed else response
 
     async def any_request(self, method: Value, url: Value = "", options: Value = None) -> Value:
         """Stand in for `http_request`."""
@@ -172,8 +175,9 @@ class StubEnvironment(ClockOverride):
         streamed = not given.keys().isdisjoint(STREAM_OPTIONS)
         response = self._respond(text(method).upper(), text(url), body, with_status=True)
         if "error" in response:
-            return response
-        return {**response, "headers": {}, "url": text(url), **({"body": []} if streamed else {})}
+            return failed_request(dict(response))
+        whole = {**response, "headers": {}, "url": text(url), **({"body": []} if streamed else {})}
+        return failed_request(whole) if whole["status"] >= 400 else whole
 
     def _respond(self, method: str, url: str, sent: Value, with_status: bool) -> Any:
         """Draw the response to a request. It is only the body, unless `with_status`."""

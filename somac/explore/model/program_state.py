@@ -44,6 +44,7 @@ from somart.core.rules.incremental import Violation
 from somart.core.storage.interface import TransactionReader
 from somart.core.storage.rows import Key, TableEntry, is_reserved_key
 from somart.core.storage.table_writes import TableWrites
+from somart.core.txn.outbox.job_failures import check_requests
 from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.values import Variant
@@ -528,6 +529,7 @@ class ModelWorld:
             if self.change_monitor.conditions:
                 self._without_coverage(self.change_monitor.check, committed)
             if is_batch or type(result) is Steps:  # A later failure does not undo this one.
+                check_requests()
                 self._without_coverage(checked, None)
                 self._committed = self._changes(CURRENT.get())
             return result

@@ -33,6 +33,7 @@ from somart.core.txn.outbox.job_failures import (
     RequestFailed,
     check_result,
     error_of,
+    outside_result,
 )
 from somart.core.txn.outbox.job_outbox import CALL, WITHDRAWN, Job, decode_job, job_id_of
 from somart.core.txn.outbox.job_status import record_end
@@ -420,7 +421,9 @@ class TimeActions:
             # A handler that runs outside a transaction commits only its outcome.
             if job.stage == CALL and info is not None and info.outside and not job.cancelled:
                 results: list[Any] = []
-                attempted = world.run(lambda: _then(invoke(), results.append))
+                attempted = world.run(
+                    lambda: _then(invoke(), lambda result: results.append(outside_result(result)))
+                )
                 reason = attempted.error or error_of(results[0])
                 # Even after a success, the response may be lost.
                 if not (reason or any(draw.index for draw in world.stubs.draws)):

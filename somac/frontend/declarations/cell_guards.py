@@ -39,7 +39,7 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
         updated = (
             (
                 _with_rules(section, _rules(cell))
-                if isinstance(section, n.Handler) and is_served(section, has_routes)
+                if isinstance(section, n.Handler) and takes_cell_rules(section, has_routes)
                 else section
             )
             for section in cell.sections
@@ -75,7 +75,7 @@ def _own_rules(handler: n.Handler) -> set[str]:
     return {note.partition("(")[0] for note in handler.annotations} & _TAKES_NAMES.keys()
 
 
-def is_served(handler: n.Handler, has_routes: bool) -> bool:
+def takes_cell_rules(handler: n.Handler, has_routes: bool) -> bool:
     """Return whether the annotations of a cell apply to one of its handlers."""
     if handler.routes or handler.name in ("request", "ws") or _own_rules(handler):
         return True

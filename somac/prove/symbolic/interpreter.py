@@ -9,6 +9,8 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import assert_never
 
+from somart.core.values.response_marker import STATUS
+
 from ...frontend import nodes as n
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.expansion.builtin_types import formatted_types
@@ -17,6 +19,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import is_step_job
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ...resolve.stored.constant_values import param_default
+from ...resolve.web.error_statuses import rolls_back_on_error
 from ...typecheck import infer
 from ...typecheck.rules.entity_ids import ENTITY_BODIES
 from ..limits import NODES_PER_STEP
@@ -58,6 +61,10 @@ _Constructor = _Number | n.Bool | n.Unit | n.ListLit | n.Record | n.Lambda | n.P
 def _is_error(value: Value) -> Term:
     """Return whether `?` passes a value on."""
     return t.and_(value.is_(MAP), t.not_(v.field_of(value, "error").is_(UNIT)))
+
+
+def _is_response(value: Value) -> Term:
+    return t.and_(value.is_(MAP), t.not_(v.field_of(value, STATUS).is_(UNIT)))
 
 
 class Interpreter:
@@ -118,6 +125,8 @@ class Interpreter:
         if self._early_returns > early_returns and self._returns_to_runtime(body, node):
             self.run.may_fail(_is_error(result))  # as `unless_failed` decides at run time
         if not self._stack:
+            if rolls_back_on_error(self.context.program, body):
+                self.run.may_fail(_is_response(result))
             self.memory.commit()
         return result
 

@@ -8,7 +8,7 @@ from somart.core.base.units import TIME_UNITS
 from somart.core.model.rate_limits import BY_CLAIM, KEY_SEPARATOR, RateLimit
 
 from ...frontend import nodes as n
-from ...frontend.declarations.cell_guards import RATE_LIMIT, is_served
+from ...frontend.declarations.cell_guards import RATE_LIMIT, takes_cell_rules
 from ...frontend.program import REQUEST, Program
 from .routes import routed_handlers
 
@@ -53,7 +53,7 @@ def keys_of(note: n.Annotation, handler: n.Handler | None) -> list[str]:
 def rate_limits_of(program: Program, cell: n.Cell, handler: n.Handler) -> list[RateLimit]:
     """Return the limits that apply to a handler, the cell's first."""
     shared = rate_limit_notes(cell)
-    if shared and not is_served(handler, bool(routed_handlers(program))):
+    if shared and not takes_cell_rules(handler, bool(routed_handlers(program))):
         shared = []
     own = rate_limit_notes(handler)
     scopes = ((cell.name, None, shared), (f"{cell.name}.{handler.name}", handler, own))

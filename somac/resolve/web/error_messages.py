@@ -1,21 +1,29 @@
-"""Finds an error handler's searches in `error.message`, which rely on the runtime's own wording."""
+"""Finds an error handler's searches in `error.message`, for words that only `detail` has."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import has_trait
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program
 from ..annotations.routes import ERROR_HANDLER
 from ..code.bodies import Body
+from ..code.call_syntax import literal_string
 from ..code.callgraph import call_graph
 from ..code.name_resolution import resolve
 
+_RUNTIME_WORDING = re.compile(
+    r"require failed|violated|invariant|invalid transition|unique\\?\(|of slot|a policy of"
+    r"|another row has|guard failed"
+)
+"""What the runtime says of a rejection, and never to a client."""
 
-@per_program
+
 def searched_messages(program: Program) -> list[n.Field]:
-    """Return each `.message` that the error handler or its helpers compare or take apart."""
+    """Return each `.message` in which the error handler or a helper seeks the runtime's wording."""
     graph, resolution = call_graph(program), resolve(program)
     bodies = [x for x in graph.bodies if x.handler and ERROR_HANDLER in x.handler.annotations]
     for body in bodies:  # grows during iteration
@@ -42,14 +50,39 @@ def _is_searched(program: Program, body: Body, value: n.Node, seen: set[int]) ->
 
 
 def _searched_operands(program: Program, body: Body) -> Iterator[n.Node]:
+    """Yield the operands of each search or comparison that has the runtime's wording."""
     for node in resolve(program).nodes(body):
         match node:
-            case n.Call(name, args) if has_trait(name, "searches") or name.startswith("regex_"):
-                yield from args
-            case n.Binary(op="==" | "!="):
-                yield from (node.left, node.right)
-            case n.Match():
-                yield node.subject
+            case n.Call(name, operands) if has_trait(name, "searches") or name.startswith("regex_"):
+                sought = list(map(literal_string, operands))
+            case n.Binary("==" | "!=", left, right):
+                operands = left, right
+                sought = list(map(literal_string, operands))
+            case n.Match(subject, arms):
+                operands = (subject,)
+                patterns = (pattern for arm in arms for pattern in arm.patterns)
+                sought = [_pattern_text(part) for pattern in patterns for part in walk(pattern)]
+            case _:
+                continue
+        if any(text and _is_runtime_wording(program, text) for text in sought):
+            yield from operands
+
+
+def _pattern_text(part: n.Node) -> str | None:
+    return part.prefix if isinstance(part, n.PrefixPattern) else literal_string(part)
+
+
+def _is_runtime_wording(program: Program, text: str) -> bool:
+    """Return whether a text has the runtime's words, and no rejection of the program has it."""
+    if not _RUNTIME_WORDING.search(text):
+        return False
+    nodes = (node for body in call_graph(program).bodies for node in resolve(program).nodes(body))
+    rejections = (
+        node
+        for node in nodes
+        if isinstance(node, n.Require) or (isinstance(node, n.Call) and node.name == "fail")
+    )
+    return not any(text in rejection.span.text for rejection in rejections)
 
 
 def _copies(program: Program, body: Body, value: n.Node) -> Iterator[tuple[Body, n.Node]]:

@@ -41,6 +41,11 @@ class ExternalEffects:
 _EFFECTS: ContextVar[ExternalEffects | None] = ContextVar("somart_effects", default=None)
 
 
+def is_in_job() -> bool:
+    """Return whether the running code belongs to an attempt of a job, real or explored."""
+    return _EFFECTS.get() is not None
+
+
 def begin_effect() -> None:
     """Note the start of an operation that no rollback undoes."""
     if (effects := _EFFECTS.get()) is not None:

@@ -47,6 +47,7 @@ from ..txn.outbox.job_order import JobSequencer
 from ..txn.outbox.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
 from ..txn.outbox.job_status import STATUSES
 from ..txn.outcomes.call_metrics import CallMetrics
+from ..txn.outcomes.error_responses import with_error_rollback
 from ..txn.prefetch.read_ahead import rows_of
 from ..txn.program import ProgramSpec, per_spec
 from ..txn.rate_counters import declare_rate_counters, resets_rate_limits
@@ -424,6 +425,7 @@ class App:
             owner: Cell = method.__self__  # type: ignore[attr-defined]
             if info.straight_line and self.loop.planner is not None:
                 method = preferring_straight_line(owner, info)
+            method = with_error_rollback(info, method)
             inline = (info.memory_only or not info.is_async) and not (info.steps or info.outside)
             at_once = inline and not (info.is_async and self.engine.has_remote_tables)
             if inline and not at_once:

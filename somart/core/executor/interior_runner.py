@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from ..context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..errors import no_handler
 from ..txn.cell import Handler
+from ..txn.outcomes.error_responses import with_error_rollback
 from ..values import Value
 from .app import App
 
@@ -37,4 +38,4 @@ def call_at(
 def _call(app: App, found: Handler, args: Sequence[Value]) -> Value:
     info, method = found
     info.check_count(len(args))
-    return app.run_sync(method, args)
+    return app.run_sync(with_error_rollback(info, method), args)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ..context.call_context import CAUSE
 from ..errors import FAILURES, SomaError, as_soma_error
 from ..storage.hints import yield_to_requests
+from ..txn.outbox.job_failures import check_requests
 from ..txn.outbox.job_runs import JobRun, Position
 from ..txn.outcomes.caught_failures import result_of
 from ..txn.transaction import CURRENT, fetched
@@ -64,6 +65,7 @@ class JobBatches:
             self._rows.delete(position)
             result = None if plan.rest is None else await result_of(plan.rest())
         if type(result) is Steps:
+            check_requests()
             self._store(result)
             return True
         await self._finish(result)
@@ -75,6 +77,7 @@ class JobBatches:
             await result_of(plan.step(items))
         except FAILURES as error:
             raise plan.failed(as_soma_error(error), position.done, begun=True) from None
+        check_requests()
         self._rows.store(position._replace(done=position.done + len(items)))
 
     def _store(self, plan: Steps) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import partial, wraps
 from typing import TYPE_CHECKING
 
 from ..base.log_escaping import printable
@@ -36,6 +36,7 @@ from ..txn.outbox.job_failures import (
     check_result,
     declined_status,
     error_of,
+    outside_result,
 )
 from ..txn.outbox.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
 from ..txn.outbox.job_runs import JobRun
@@ -52,6 +53,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from ..executor.app import App
+    from ..executor.transaction_loop import Body
     from ..model.program_spec import HandlerInfo
     from ..storage.hints import Pacer
     from ..txn.cell import Cell, Handler
@@ -213,7 +215,7 @@ class RunningJob:
             cause.audience = job.owner or JobAudience()
             try:
                 args = await self._arguments(job, found)
-                outcome = await self._app.run(owner, info.is_async, method, args)
+                outcome = await self._app.run(owner, True, _outside_body(method, attempt), args)
             except SomaError as error:
                 outcome = self._failure(job, error)
             why = error_of(outcome, attempt.is_error)
@@ -452,6 +454,16 @@ async def recover_job(
 
     if change := await commit(app, rows.ledger.owner, recover):
         _report(app, outbox, *change)
+
+
+def _outside_body(method: Body, attempt: Attempt) -> Body:
+    """Wrap an `[outside]` handler so that it returns a failed request that it has not tested."""
+
+    @wraps(method)
+    async def run(*args: Value) -> Value:
+        return outside_result(await resolved(method(*args)), attempt.is_error)
+
+    return run
 
 
 def _has_failure_handler(app: App, job: Job) -> bool:

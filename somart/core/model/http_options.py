@@ -17,3 +17,6 @@ REQUEST_OPTIONS = (
     "untrusted",
     *STREAM_OPTIONS,
 )
+
+OUTCOME_FIELDS = ("status", "error")
+"""The fields of a response that show whether its request has failed."""

@@ -12,7 +12,7 @@ from ..executor.job_switch import ALL, WEB
 from ..model.workflow_spec import is_generated
 from ..operations.log_format import INFO, WARNING
 from ..txn.machines.entity_state_machine import volatile_machines
-from ..validation.dispatcher import Dispatcher
+from ..validation.dispatcher import HOW_TO_SERVE, Dispatcher
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -45,13 +45,20 @@ def banner(
     routed = (one for one in app.spec.live if any(x.route for x in one.soma_handlers.values()))
     for one in dict.fromkeys((cell, *routed)):
         _describe_cell(log, one)
+    dispatcher = Dispatcher(app.spec)
+    handlers = dispatcher.for_clients.values()
+    if not any(info.route for info in handlers):
+        names = (
+            name if owner == dispatcher.served else f"{owner}/{name}"
+            for owner, name in dispatcher.for_clients
+        )
+        line(f"serving: {', '.join(names) or 'no handler'} ({HOW_TO_SERVE})")
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
     if app.spec.folder is None:
         remedy = "to hide them, set X-Forwarded-For in the proxy or use `soma build`"
         line(f"error details: shown to clients on this machine ({remedy})")
-    handlers = Dispatcher(app.spec).handlers.values()
     if host != "localhost" and (public := [one.name for one in handlers if one.access is None]):
         text = f"other machines can reach {options.host} and call these without authentication"
         log.record(WARNING, f"{text}: {', '.join(public)}")

@@ -56,6 +56,7 @@ from .outcomes.caught_failures import (
     failure_property,
     passed_on,
 )
+from .outcomes.failed_requests import tested
 from .owner import StorageHost
 from .policy_host import PolicyHost
 from .slots.slot_decl import SlotDecl
@@ -382,6 +383,7 @@ class Cell:
     soma_error_of = staticmethod(error_of)
     soma_failure = staticmethod(failure_property)
     soma_response = staticmethod(response_property)
+    soma_tested = staticmethod(tested)
 
     # --- signals ---------------------------------------------------------------------------------
 

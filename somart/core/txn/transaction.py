@@ -258,6 +258,7 @@ class Transaction(Overlay[TableHandle]):
     * `cause`: the external call that it belongs to.
     * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
     * `error_values`: the errors that builtins have returned as Maps (see `error_values.py`).
+    * `failed_requests`: the `FailedRequests` of a job, once it has any.
     * `entity`: the entity whose state it last accessed.
     * `is_fetched`: one statement has fetched all that it may read (see `fetched_tables.py`).
     * `snapshot`: the `Snapshot` of the straight-line code that is running.
@@ -279,6 +280,7 @@ class Transaction(Overlay[TableHandle]):
         "events",
         "events_replicated",
         "expected",
+        "failed_requests",
         "final",
         "has_exact_result",
         "has_fetched",
@@ -337,6 +339,7 @@ class Transaction(Overlay[TableHandle]):
         self.is_fetched = self.has_exact_result = False
         self.caught: dict[int, CaughtFailure] | None = None
         self.error_values: tuple[object, ...] = ()
+        self.failed_requests: Any = None
         self.policy_notes: dict[object, dict[Any, Any]] | None = None
 
     @property
@@ -550,6 +553,7 @@ class Transaction(Overlay[TableHandle]):
         self.loops.clear()
         self.cursors = self.session = self.policy_notes = self.caught = None
         self.error_values = ()
+        self.failed_requests = None
         self.abort()
 
 

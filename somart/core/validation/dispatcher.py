@@ -18,6 +18,7 @@ from .handler_signature import ContractRegistry, ValidationError, start_hook
 from .request_type import BUS, request_value, with_request
 
 SIGNATURE, USER, ROLE = "signature", "user", "role"
+HOW_TO_SERVE = "to serve a handler, give it a route or declare it as a `signal` in a `face`"
 
 
 class Principal(NamedTuple):
@@ -77,6 +78,11 @@ class Dispatcher:
                 self._cells.append(name)
                 visible = visible_handlers(cell.soma_handlers, name == self.served)
                 self.handlers |= {(name, info.name): info for info in visible}
+
+    @property
+    def for_clients(self) -> dict[tuple[str, str], HandlerInfo]:
+        """The handlers that are served over HTTP or WebSocket. The bus reaches all `handlers`."""
+        return {key: info for key, info in self.handlers.items() if not info.unserved}
 
     def find(self, name: str, any_cell: bool) -> str:
         """Return the cell that handles a message. Raises SomaError if none does."""

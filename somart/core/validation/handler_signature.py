@@ -184,6 +184,13 @@ class HandlerContract:
         """The names in a form whose files are needed as bytes."""
         return self.form_fields(is_binary)
 
+    @cached_property
+    def record_fields(self) -> frozenset[str]:
+        """The names of the fields of its records, except those that a parameter has too."""
+        records = (kind.base for kind in self.types if isinstance(kind.base, RecordType))
+        fields = {name for record in records for name in record.by_wire_name}
+        return frozenset(fields.difference(self.params))
+
     def waits_for(self, name: str) -> bool:
         """Return whether the parameter `name` is required."""
         kind = self.types[self.params.index(name)]
@@ -490,6 +497,10 @@ class _ArgumentBinder:
     def _reject_unknown(self, names: Iterable[str]) -> None:
         params = self._contract.params
         for name in islice(names, MAX_UNKNOWN_FIELDS if self._contract.strict else 0):
+            if name in params:
+                wanted = "only the value in the URL"
+                self._problems.append(FieldError(name, "a second value", wanted, (name,)))
+                continue
             name = name[:LONGEST_NAME]
             meant = get_close_matches(name, params, 1) or [f"one of {', '.join(params)}"]
             self._problems.append(

@@ -14,6 +14,7 @@ STATUS = "_status"
 STREAM = "_sse"
 PROGRESS_STREAM = "_progress"
 """Beside `STREAM`: the cell and the name of the progress stream to follow."""
+FIRST_ERROR_STATUS = 400
 REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 SET_COOKIE = "set-cookie"
 """The only header that may be repeated, in which case its value is a List."""
@@ -22,6 +23,14 @@ SET_COOKIE = "set-cookie"
 def has_marker(value: dict[str, Any], mark: str) -> bool:
     """Return whether the program itself put `mark` (`STATUS` or `STREAM`) into a Map."""
     return mark in value and any(key is mark for key in value)
+
+
+def has_error_status(value: Any) -> bool:
+    """Return whether a value is a response with a status of 400 or above, which may be a String."""
+    if type(value) is not dict or not has_marker(value, STATUS):
+        return False
+    status = str(value[STATUS])
+    return status.isdecimal() and int(status) >= FIRST_ERROR_STATUS
 
 
 def response_property(response: dict[str, Any], name: str) -> Any:

@@ -296,9 +296,7 @@ class Authenticator:
         if site in _OWN_PAGES:
             return ""
         if request.method in _READING and _UPGRADE not in request.headers and not info.effects:
-            if not info.writes_on_get:
-                return ""
-            return f"'{info.name}' has side effects, so a request with a session must use POST"
+            return ""
         if not self._origins.trusts(request):
             return "cross-origin requests cannot use the session cookie"
         return ""

@@ -182,7 +182,7 @@ def _commented(kind: RecordType | SumType, comments: Mapping[str, str]) -> Json:
 
 def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
     """Return whether a handler uses GET: it writes nothing and its parameters fit in a URL."""
-    return not info.changes and all(kind.plain for kind in contract.types)
+    return info.is_safe and all(kind.plain for kind in contract.types)
 
 
 def _named_operation(path: str, info: HandlerInfo, contracts: ContractRegistry) -> tuple[str, Json]:

@@ -2,8 +2,7 @@
 
 Browsers let any page send simple requests anywhere and only hide the response from it. So a
 cross-origin request that may write is rejected (see the Fetch Standard; a page cannot forge
-`Origin` or `Sec-Fetch-Site`). Whether a GET may write depends on its handler, and cross-site images
-and links send GETs without an `Origin`.
+`Origin` or `Sec-Fetch-Site`).
 """
 
 from __future__ import annotations
@@ -81,19 +80,12 @@ class CorsPolicy:
             return site == _CROSS_SITE and "*" not in self._allowed
         return not self.allows(origin.decode("latin-1"), _host_of(request))
 
-    def check(self, request: Request, changes: str = "") -> None:
-        """Raise RequestRejected for a disallowed cross-origin request that may write.
-
-        A request may write if its method is unsafe, or if `changes` names the handler as one that
-        does.
-        """
-        if (request.method in _SAFE and not changes) or not self.is_cross_origin(request):
+    def check(self, request: Request) -> None:
+        """Raise RequestRejected for a disallowed cross-origin request with an unsafe method."""
+        if request.method in _SAFE or not self.is_cross_origin(request):
             return
         page = request.headers.get(b"origin", b"(unknown)").decode("latin-1")
-        if request.method in _SAFE:
-            reason = f"origin {page} may not call '{changes}', which has side effects"
-        else:
-            reason = f"origin {page} may not call this node: [serve] cors does not list it"
+        reason = f"origin {page} may not call this node: [serve] cors does not list it"
         raise RequestRejected(403, reason, closes=False)
 
     def headers_for(self, request: Request, response: Response) -> Headers:

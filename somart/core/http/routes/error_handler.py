@@ -31,12 +31,10 @@ async def shape_error(
     error: Exception,
     default: Response,
     shown: dict[str, Value],
-    searches_messages: bool,
 ) -> Response:
     """Return the response that `handler` makes of an error. Raises SomaError if it fails.
 
-    The handler passes on what it gets, so it gets the message in `shown`, if there is one. A
-    handler that `searches_messages` gets a rejection in the runtime's own words, as in `detail`.
+    The handler passes on what it gets, so it gets the message in `shown`, if there is one.
     Statuses above 500 keep their body, because clients decide by its `definite` whether to retry.
     """
     if default.status > 500 and not (isinstance(error, SomaError) and error.value is not None):
@@ -49,7 +47,7 @@ async def shape_error(
         {
             "status": default.status,
             "kind": _kind(error, default.status),
-            "message": detail if searches_messages else message,
+            "message": message,
             "detail": detail,
             # Released programs read these entries as records of exactly three fields.
             "fields": [problem.as_value(with_details=False) for problem in problems],

@@ -26,6 +26,7 @@ from ...values.media_types import essence, is_json
 from ...values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from ...values.row_source import row_source
 from ..messages.message import (
+    ALLOW_WRITING,
     HTML_TYPE,
     JSON_TYPE,
     METHODS,
@@ -33,6 +34,7 @@ from ..messages.message import (
     Headers,
     Response,
 )
+from .dry_run import WriteOnGet
 from .file_response import FileResponse
 from .streamed_body import StreamedResponse
 
@@ -205,7 +207,9 @@ def error_reply(
         body["stored"] = error.stored
     status = error_status(error)
     later = status == 503 and error.definite
-    headers = RETRY_LATER if later else _OTHERS if error.kind == FINAL else ()
+    headers: Headers = RETRY_LATER if later else ()
+    if error.kind == FINAL:
+        headers = ALLOW_WRITING if isinstance(error, WriteOnGet) else _OTHERS
     return Response(status, _encode(to_json(body)), headers=headers, error=message)
 
 

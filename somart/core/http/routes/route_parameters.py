@@ -193,6 +193,8 @@ class RouteParameters:
         self._in_path = VARIABLE.findall(info.route.path) if info.route else []
         self._plain = {name: kind.base for name, kind in self.contract.typed_params if kind.plain}
         shared = {outer_name(name) for parameter in self.head for name in parameter.sent_names}
+        self.body_fields = self.contract.record_fields - shared
+        """The fields of its records that no parameter reads from the query."""
         self._bracketed = {
             name
             for name, kind in self._plain.items()

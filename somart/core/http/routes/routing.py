@@ -8,17 +8,20 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import no_handler, wrong_arity
+from ...errors import wrong_arity
 from ...model.parameter_sources import BODY, FIELD
 from ...validation.browser_controls import adapted
 from ...validation.codecs import NO_TYPES, Codecs
 from ...validation.declared_types import RecordType, is_bytes, is_string
+from ...validation.dispatcher import HOW_TO_SERVE
 from ...validation.forms import BrowserForm, Form, form_of, last_values, outer_name
 from ...validation.handler_signature import (
     CATCH_ALL,
+    FieldError,
     HandlerContract,
     HandlerLike,
     ScalarBody,
+    invalid_fields,
     takes_maps,
 )
 from ...validation.work_budget import TooMuchWork, bounded_work
@@ -35,7 +38,16 @@ from ..messages.body_parsing import (
     parse_query,
     text_of,
 )
-from ..messages.message import METHODS, TEXT_TYPE, Headers, Request, RequestRejected, Response
+from ..messages.message import (
+    ALLOW_WRITING,
+    METHODS,
+    READING,
+    TEXT_TYPE,
+    Headers,
+    Request,
+    RequestRejected,
+    Response,
+)
 from ..messages.oauth import token_form
 from .request_value import body_text
 from .route_parameters import RouteParameters
@@ -102,7 +114,7 @@ Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
 
 
 class Router:
-    """The routing table of a served cell, for the handlers that the `Dispatcher` publishes.
+    """The routing table of a served cell, for the handlers that clients can call.
 
     * `codecs`: those of the program's types.
     * `loose`: whether to skip validation of declared types.
@@ -111,6 +123,7 @@ class Router:
     * `guarded`: the (cell, handler) pairs that need authentication before the call, mapped to
       whether the handler also takes the request.
     * `signed`: the pairs that take their arguments only from the body.
+    * `unsafe`: the pairs that may write or send, which a GET must not call by name.
     * `table`: the program's declared routes, if it has any.
     """
 
@@ -123,6 +136,7 @@ class Router:
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
         signed: Container[tuple[str, str]] = (),
+        unsafe: Container[tuple[str, str]] = (),
         table: RouteTable | None = None,
     ) -> None:
         self.login_paths: Container[str] = ()
@@ -130,17 +144,17 @@ class Router:
         self._table = table
         self._cell = cell
         self._signed = signed
+        self._unsafe = unsafe
         self._below_watched = guarded or {}
         self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
         by_name = {info.name: info for info in handlers}
-        self._request = by_name.get(CATCH_ALL)
+        self._request = by_name.pop(CATCH_ALL, None)
         self._handlers = {
             name: HandlerContract(info, codecs, loose) for name, info in by_name.items()
         }
         self.public = list(self._handlers)
         paths = {f"/{name}": self._handlers[name] for name in self.public}
         self._direct = {path: one for path, one in paths.items() if one.name not in self._watched}
-        self._guarded = {path: one for path, one in paths.items() if one.name in self._watched}
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
             if other != cell:
@@ -155,7 +169,7 @@ class Router:
         """
         own = {f"/{name}": (self._cell, name) for name in self.public}
         if self._request is not None:
-            return own
+            return own | {f"/{CATCH_ALL}": (self._cell, CATCH_ALL)}
         below = {
             f"/{cell}/{name}": (cell, name) for cell, name in self._below if cell != self._cell
         }
@@ -181,8 +195,15 @@ class Router:
             return self._route_declared(self._table, path, request)
         handler = self._direct.get(path)
         if handler is not None:
+            self._check_method(self._cell, handler, request)
             return self._call_handler(handler, [], request)
         return self._route_path(path, request)
+
+    def _check_method(self, cell: str, handler: HandlerContract, request: Request) -> None:
+        """Raise RequestRejected if a GET or a HEAD names a signal that may write or send."""
+        if request.method in READING and (cell, handler.name) in self._unsafe:
+            reason = f"'{handler.name}' has side effects, so it does not take a GET: use POST"
+            raise RequestRejected(405, reason, closes=False, headers=ALLOW_WRITING)
 
     def _allow(self, request: Request) -> Headers:
         allowed = "" if self._table is None else self._table.allowed(request.path)
@@ -192,7 +213,10 @@ class Router:
         """Return the unguarded handler at exactly this path, or None. Raises RequestRejected."""
         if request.method in _UNSERVED or self._table is not None:
             return None
-        return self._direct.get(path_of(request))
+        handler = self._direct.get(path_of(request))
+        if handler is not None:
+            self._check_method(self._cell, handler, request)
+        return handler
 
     def _route_declared(self, table: RouteTable, path: str, request: Request) -> Route:
         """Route a request in a program with routes, where no handler is served at its name."""
@@ -245,8 +269,8 @@ class Router:
         with handler.reading():
             if left and request.method in _WITH_CONTENT:
                 content = _route_content(handler, left, source, request)
-                if content is None and reads_query and not request.body:
-                    content = _record_in_query(parameters, left, request)
+                if request.query:
+                    content = _with_query(parameters, left, request, content)
                 if isinstance(content, Form) and "grant_type" in content:
                     content = token_form(content, handler, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
@@ -265,15 +289,16 @@ class Router:
         if name is not None:
             return _system(name, request)
         if path.startswith("/signal/"):
-            return self._signal(path, request)
+            handler = self._handlers.get(decode_percent(path.removeprefix("/signal/")))
+            if handler is not None:
+                return self._signal(handler, request)
         segments = [part for part in path.split("/") if part]
-        name = f"/{decode_percent(segments[0])}" if segments else ""
-        handler = self._direct.get(name)
+        handler = self._handlers.get(decode_percent(segments[0])) if segments else None
         if handler is not None:
-            return self._call_handler(handler, [decode_percent(s) for s in segments[1:]], request)
-        handler = self._guarded.get(name)
-        if handler is not None:
-            words = [decode_percent(s) for s in segments[1:]]
+            self._check_method(self._cell, handler, request)
+            words = [decode_percent(segment) for segment in segments[1:]]
+            if handler.name not in self._watched:
+                return self._call_handler(handler, words, request)
             call = partial(self._call_guarded, self._cell, handler, words, request)
             return GuardedRoute(handler.name, call)
         if self._request is not None:
@@ -284,21 +309,16 @@ class Router:
         return found or self.not_found(request)
 
     def not_found(self, request: Request) -> Response:
-        """Return a 404 response that lists the public handlers."""
-        message = to_json(f"no handler for '{request.target}'")
-        others = [f"{cell}/{name}" for cell, name in self._below if cell != self._cell]
-        available = to_json([", ".join([*self.public, *others])])
-        body = f'{{"error": {message}, "available": {available}}}'
-        return Response(404, body.encode())
+        """Return a 404 response that lists the served signals."""
+        body: dict[str, Value] = {"error": f"no handler for '{request.target}'"}
+        if self._table is None:
+            others = [f"{cell}/{name}" for cell, name in self._below if cell != self._cell]
+            body |= {"available": [", ".join([*self.public, *others])], "hint": HOW_TO_SERVE}
+        return Response(404, to_json(body).encode())
 
-    def _signal(self, path: str, request: Request) -> Route:
-        name = decode_percent(path.removeprefix("/signal/"))
-        if name.startswith("_"):
-            message = to_json(f"no handler for '{request.target}'")
-            return Response(404, f'{{"error": {message}}}'.encode())
-        handler = self._handlers.get(name)
-        if handler is None:
-            raise no_handler(name, self._cell)
+    def _signal(self, handler: HandlerContract, request: Request) -> Route:
+        self._check_method(self._cell, handler, request)
+        name = handler.name
         if name not in self._watched:
             return HandlerCall(name, handler.arguments((), parse_query(request.query), None))
         if (self._cell, name) in self._signed:
@@ -336,6 +356,7 @@ class Router:
         handler = self._below.get((cell, name))
         if handler is None:
             return None
+        self._check_method(cell, handler, request)
         if (cell, name) in self._below_watched:
             return GuardedRoute(
                 name, partial(self._call_guarded, cell, handler, words, request), cell
@@ -361,6 +382,7 @@ class Router:
 
         An unused body or extra query fields are allowed, since the handler can read them itself.
         """
+        _reject_fields_in_query(handler.record_fields, request)
         query = _own_query(handler, request)
         named = {name for name, _ in query}
         left = [name for name in handler.params[len(words) :] if name not in named]
@@ -490,17 +512,37 @@ def _route_content(
     return _content(handler, () if source == FIELD else left, request)
 
 
-def _record_in_query(
-    parameters: RouteParameters, left: Sequence[str], request: Request
-) -> Form | None:
-    """Return the query's fields of a route's only record, for a request that has no body."""
-    handler = parameters.contract
-    record = dict(handler.typed_params)[left[0]]
-    if left[1:] or type(record) is not RecordType or not handler.waits_for(left[0]):
-        return None
-    own = record.by_wire_name.keys() - {*handler.params, *(head.wire for head in parameters.head)}
-    fields = [pair for pair in parse_query(request.query) if outer_name(pair[0]) in own]
-    return form_of(fields) or None
+def _with_query(
+    parameters: RouteParameters, left: Sequence[str], request: Request, content: Value | Form | None
+) -> Value | Form | None:
+    """Return the `content` of a request that has a query. Raises ValidationError.
+
+    Without a body, the query may have the fields of the route's only record.
+    """
+    handler, fields = parameters.contract, parameters.body_fields
+    kind = dict(handler.typed_params)[left[0]]
+    is_only_record = not left[1:] and type(kind) is RecordType and handler.waits_for(left[0])
+    has_body = content is not None or request.body or parameters.has_declared_body
+    if is_only_record and not has_body:
+        sent = [pair for pair in parse_query(request.query) if outer_name(pair[0]) in fields]
+        return form_of(sent) or None
+    _reject_fields_in_query(fields, request)
+    return content
+
+
+def _reject_fields_in_query(fields: Container[str], request: Request) -> None:
+    """Raise ValidationError if the query has a field that is read only from the body.
+
+    Ignoring it would turn `?dry_run=true` into a real run.
+    """
+    names = dict.fromkeys(outer_name(name) for name, _ in parse_query(request.query))
+    problems = [
+        FieldError(name, "a field of the query", "a field of the body", (name,))
+        for name in names
+        if name in fields
+    ]
+    if problems:
+        raise invalid_fields(problems)
 
 
 def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Request) -> Value:

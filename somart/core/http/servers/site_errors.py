@@ -89,7 +89,6 @@ class SiteErrors:
                 error,
                 default,
                 shown,
-                self._spec.exposure.searches_messages,
             )
         except Exception as failure:
             self._log.error(f"error handler '{name}' failed: {printable(str(failure))}")

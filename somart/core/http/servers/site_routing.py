@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 
 CALLS = (HandlerCall, GuardedRoute)
+SOCKET = "ws"
+"""The handler of WebSocket messages, which has no path."""
 
 
 class SiteRouting:
@@ -32,7 +34,7 @@ class SiteRouting:
     def __init__(self, app: App, dispatcher: Dispatcher, static_root: Path | None) -> None:
         self._spec = app.spec
         self._cell = dispatcher.served
-        self._published = dispatcher.handlers
+        self._published = dispatcher.for_clients
         self.handlers = {
             (cell.soma_name, name): app.lookup(cell.soma_name, name)[0]
             for cell in app.spec.live
@@ -106,15 +108,6 @@ class SiteRouting:
         info = self.info_of(request)
         return request.method != "GET" or (info is not None and info.effects)
 
-    def mutating_handler(self, route: HandlerCall | GuardedRoute) -> str:
-        """Return the handler's name if it may write regardless of the HTTP method, otherwise "".
-
-        `on request` is exempt. It receives the method and decides what a GET does, and it serves a
-        whole site whose pages other sites link to.
-        """
-        info = self.handlers[route.cell or self._cell, route.handler]
-        return info.name if info.writes_on_get and info.name != CATCH_ALL else ""
-
 
 def make_route_table(
     handlers: dict[tuple[str, str], HandlerInfo], contracts: ContractRegistry
@@ -130,8 +123,8 @@ def make_route_table(
 
 
 def make_router(dispatcher: Dispatcher, routes: RouteTable | None) -> Router:
-    """Return the router for the published handlers."""
-    infos, served, contracts = dispatcher.handlers, dispatcher.served, dispatcher.contracts
+    """Return the router for the handlers that clients can call."""
+    infos, served, contracts = dispatcher.for_clients, dispatcher.served, dispatcher.contracts
     guarded = {
         handler_id: bool(info.requests)
         for handler_id, info in infos.items()
@@ -142,7 +135,10 @@ def make_router(dispatcher: Dispatcher, routes: RouteTable | None) -> Router:
     }
     if routes is not None:
         infos = {handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL}
+    else:
+        infos.pop((served, SOCKET), None)
+    unsafe = {handler_id for handler_id, info in infos.items() if not info.is_safe}
     own = [info.given for (cell, _), info in infos.items() if cell == served]
     others = [(cell, info.given) for (cell, _), info in infos.items()]
     codecs, loose = contracts.codecs, contracts.loose
-    return Router(served, own, codecs, loose, others, guarded, signed, routes)
+    return Router(served, own, codecs, loose, others, guarded, signed, unsafe, routes)

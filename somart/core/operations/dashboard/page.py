@@ -83,7 +83,7 @@ def _cell(spec: ProgramSpec, cell: type[Cell], served: bool) -> str:
         (
             f"{info.name}({', '.join(info.params)})"
             + (f" {info.route.method} {info.route.path}" if info.route else ""),
-            "private" if info.private else str(info.access or "public"),
+            "private" if info.private or info.unserved else str(info.access or "public"),
         )
         for info in cell.soma_handlers.values()
         if not is_generated(info.name)

@@ -11,6 +11,7 @@ from ...errors import SomaError
 from ...values import Value, text
 from ...values.response_marker import STATUS, has_marker
 from ..outcomes.caught_failures import unless_failed
+from ..outcomes.failed_requests import untested_failure
 from .job_outbox import CALL, Job
 
 Failure = dict[str, Value]
@@ -32,7 +33,7 @@ _CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
 
 
 class RequestFailed(SomaError):
-    """Rolls back a transactional job that has returned a failed request."""
+    """Rolls back a transactional job that has returned a failed request, or not tested one."""
 
     def __init__(self, why: Mapping[str, Value]) -> None:
         super().__init__(text(why["error"]))
@@ -83,6 +84,17 @@ def error_of(
     return {"status": status, "retry": is_retryable or "retry_in" in why, **why}
 
 
+def outside_result(result: Value, is_error: Callable[[Failure], bool] = names_error) -> Value:
+    """Return the result of an `[outside]` job, or in place of a success its untested failure."""
+    return result if error_of(result, is_error) else untested_failure() or result
+
+
+def check_requests() -> None:
+    """Raise RequestFailed if the running job has not tested a request that has failed."""
+    if (why := error_of(untested_failure())) is not None:
+        raise RequestFailed(why)
+
+
 def check_result(
     job: Job, result: Value, is_error: Callable[[Failure], bool] = names_error
 ) -> None:
@@ -103,7 +115,10 @@ def check_step_result(result: Value) -> None:
 
 def _check_response(result: Value, is_error: Callable[[Failure], bool]) -> None:
     why = error_of(result, is_error)
-    if why is None:
-        return
-    if why is not result or why.get("status") == 0 or _CLIENT_ERROR.match(text(why["error"])):
+    if why is not None and (why is not result or _is_from_request(why)):
         raise RequestFailed(why)
+    check_requests()
+
+
+def _is_from_request(why: Mapping[str, Value]) -> bool:
+    return why.get("status") == 0 or bool(_CLIENT_ERROR.match(text(why["error"])))
