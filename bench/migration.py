@@ -32,6 +32,10 @@ PROGRAM = """
 cell type Old {{ v: Int, body: String }}
 cell type Row {{ v: Int, body: String{field} }}
 cell Rows {{
+    face {{
+        signal put(k: String, v: Int)
+        signal fill(first: Int, last: Int)
+    }}
     memory {{ rows: Map<String, Row> [persistent] }}
     on put(k: String, v: Int) {{ rows.set(k, {{ v, body: "one two three"{value} }}) }}
     on fill(first: Int, last: Int) {{ for n in range(first, last) {{ put("e{{n}}", n) }} }}
@@ -46,9 +50,9 @@ AFTER = PROGRAM.format(
 )
 
 
-def get(server: Server, path: str) -> Any:
+def call(server: Server, path: str, method: str = "GET") -> Any:
     url = f"http://127.0.0.1:{server.port}{path}"
-    request = urllib.request.Request(url, headers={TOKEN_HEADER: dashboard_token()})
+    request = urllib.request.Request(url, headers={TOKEN_HEADER: dashboard_token()}, method=method)
     with urllib.request.urlopen(request, timeout=60) as response:
         return json.load(response)
 
@@ -70,7 +74,7 @@ def sample(server: Server) -> dict[str, float]:
 def wait_until_ready(server: Server) -> None:
     while server.process.poll() is None:
         try:
-            get(server, "/__soma/ready")
+            call(server, "/__soma/ready")
             return
         except OSError:
             time.sleep(0.1)
@@ -84,13 +88,13 @@ def measure(folder: Path, rows: int) -> dict[str, list[dict[str, float]]]:
     with started("before", command) as server:
         wait_until_ready(server)
         for first in range(0, rows, BATCH):
-            get(server, f"/fill/{first}/{min(rows, first + BATCH)}")
+            call(server, f"/fill/{first}/{min(rows, first + BATCH)}", "POST")
         samples["before"] = [sample(server) for _ in range(USUAL_SAMPLES)]
     program.write_text(AFTER)
     with started("after", command) as server:
         wait_until_ready(server)
         samples["first sample"].append(sample(server))
-        while running := get(server, "/__soma/state")["migrations"]:
+        while running := call(server, "/__soma/state")["migrations"]:
             sys.stderr.write(f"\r{running[0]['text']:60}")
             samples[running[0]["phase"]].append(sample(server))
         sys.stderr.write("\n")

@@ -29,6 +29,20 @@ from somart.core.operations.site import Site
 PROGRAM = """
 cell type Row { a: Int?, b: Int?, c: Int?, d: Int?, e: Int?, f: Int?, g: Int?, h: Int? }
 cell Api {
+    face {
+        signal any(x: Any)
+        signal int(n: Int)
+        signal float(x: Float)
+        signal string(s: String)
+        signal pair(a: String, b: String)
+        signal floats(xs: List<Float>)
+        signal strings(xs: List<String>)
+        signal ints(xs: List<Int?>)
+        signal lists(xs: List<List<Int>>)
+        signal rows(xs: List<Row>)
+        signal maps(a: List<Row>, b: List<Row>, c: Int)
+        signal whole(req: Request, f: Any?)
+    }
     on any(x: Any) { 0 }
     on int(n: Int) { 0 }
     on float(x: Float) { 0 }
