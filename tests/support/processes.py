@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 
 from tests.support import forked
+from tests.support.faces import add_faces
 from tests.support.waiting import WAIT_SECONDS, wait_until
 
 
@@ -46,6 +47,9 @@ class Process:
 
     def launch(self, command, **options):
         """Start the process. Both streams are appended to the log, unless `options` names one."""
+        if "serve" in command:
+            for program in (word for word in map(str, command) if word.endswith(".cell")):
+                add_faces(Path(options.get("cwd") or ".", program))
         with self.log_file.open("ab") as log:
             self.process = forked.Popen(command, **{"stdout": log, "stderr": log, **options})
 

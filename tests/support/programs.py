@@ -9,8 +9,9 @@ from pathlib import Path
 
 from somac.cli import run_command
 from somac.codegen import generate, load_in_memory
-from somac.load import load, load_text
+from somac.load import load_text, read_source
 from somac.manifest import Manifest
+from tests.support.faces import add_faces, with_faces
 from tests.support.paths import ROOT
 
 
@@ -30,17 +31,18 @@ def compile_program(program, manifest=None, **options):
 
 
 def compile_text(text, *, path="app.cell", manifest=None):
-    """Return the `ProgramSpec` of a program's source."""
-    return compile_program(load_program(text, path=path), manifest)
+    """Return the `ProgramSpec` of a program's source, `with_faces`."""
+    return compile_program(load_program(with_faces(text), path=path), manifest)
 
 
 def compile_file(path, manifest=None):
-    """Return the `ProgramSpec` of a file."""
-    return compile_program(_program_of(load(path)), manifest)
+    """Return the `ProgramSpec` of a file, `with_faces`."""
+    return compile_text(read_source(Path(path)), path=str(path), manifest=manifest)
 
 
 def build_package(path, dist, *options):
-    """Run `soma build` on a file, and return the output folder."""
+    """Run `soma build` on a file after `add_faces`, and return the output folder."""
+    add_faces(path)
     assert run_command(["build", str(path), "-o", str(dist), *options]) == 0
     return dist
 

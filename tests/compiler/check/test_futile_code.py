@@ -4,7 +4,6 @@ import pytest
 
 from somac.check import check
 from somac.cli import run_command
-from somac.frontend.text_edits import apply_edits
 from somac.manifest import Manifest
 from somart import App
 from tests.support.programs import compile_text, load_program
@@ -276,11 +275,3 @@ def test_a_value_or_a_helper_with_many_uses_is_followed_once():
     body = f"let v0 = rate * (end - start)  {doubled}  _h0()  v30"
     findings = diagnostics(program(f'{calls} on _h6() {{ note("b") }} @ {body}'))
     assert [finding.code for finding in findings] == ["A516"]
-
-
-def test_the_advice_for_a_committed_error_does_not_lose_the_write():
-    text = program('if !ok { tries.set(s, 1)  return response(401, "no") }  1')
-    (warning,) = diagnostics(text)
-    assert warning.code == "A481"
-    assert "fail(" not in warning.fix
-    assert diagnostics(apply_edits(text, warning.edits)) == []

@@ -45,7 +45,8 @@ SUMMARIZED = """
     Signatures.is_called_indirectly StraightLineCode._predecessors WireOptions _FreshKeys
     _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
     _values batched_jobs client_handlers file_uses granted_statements has_links infer
-    internal_handlers isolated_cells plans_of rights_of
+    internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
+    _bodies_of_requesting_jobs
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
@@ -61,7 +62,7 @@ OF_USED_PARTS = """
 
 NEVER_CACHED = """
     _IdFlow.__init__ _renamed_handlers _sends_events _slots_named_by_jobs id_sources
-    reads_request_url restricting_offers searched_messages
+    reads_request_url restricting_offers
 """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 

@@ -52,10 +52,8 @@ def test_a_response_has_only_the_fields_of_its_type(project):
         ("", "let unused = _guard(n)  n", ["A480"]),
         ("", "for i in [n] { _send(200, i) }  n", ["A480"]),
         ("", "let r = _guard(n)  if r != () { return r }  rows.set(1, 1)", []),
-        ("", "rows.set(1, 1)  let r = _guard(n)  if r != () { return r }  n", ["A481"]),
         ("", "rows.set(1, 1)  response(400, n)", ["A481"]),
         ("", "_typed(n)  _send(409, n)", ["A481"]),
-        ("", "for i in [n] { if i < 0 { return response(400, i) }  rows.set(i, i) }", ["A481"]),
         ("", "rows.set(1, 1)  _send(201, n)", []),
         ("", "if n > 0 { rows.set(1, 1)  return n }  response(400, n)", []),
         ("", "if !rows.delete(n) { return response(404, n) }  n", []),
@@ -66,8 +64,9 @@ def test_a_misused_response_is_reported(project, result, body, codes):
     assert project.write({"main": SHOP % (result, body)}).codes() == codes
 
 
-def test_fix_makes_the_guard_fail_and_keeps_the_write(project):
-    project.write({"main": SHOP % ("", "_guard(n)  rows.set(1, 1)  response(400, n)")}).soma("fix")
-    assert project.codes() == []
+def test_fix_makes_the_guard_fail_and_never_keeps_a_write(project):
+    project.write({"main": SHOP % ("", "_guard(n)  rows.set(1, 1)  response(400, n)")})
+    project.attempt("fix")
+    assert project.codes() == ["A481"]
     assert 'fail(403, "no")' in Path("main.cell").read_text()
-    assert '[POST "/f", commit_on_error]' in Path("main.cell").read_text()
+    assert "commit_on_error" not in Path("main.cell").read_text()

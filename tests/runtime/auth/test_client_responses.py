@@ -194,16 +194,17 @@ def test_a_websocket_client_gets_the_programs_reason(site):
         ('{ taken: contains(e.message, "unique(name)") }', True),
         ("let text = lowercase(e.message)\n{ taken: is_taken(text) }", True),
         ("{ taken: is_taken(e.detail), text: e.message }", False),
+        ('{ taken: contains(e.message, "already in use") }', False),
     ],
 )
-def test_an_error_handler_can_search_in_the_runtimes_wording(body, is_reported):
+def test_only_detail_has_the_runtimes_wording(body, is_reported):
     text = f"""{SITE} cell E {{
         on failed(e: Map) [error_handler] {{ {body} }}
         on is_taken(text: String) -> Bool {{ contains(text, "unique(name)") }}
     }}"""
     served = Served(text)
     served.ask("PUT", "/labels/1/a")
-    assert served.ask("PUT", "/labels/2/a").json["taken"] is True
+    assert served.ask("PUT", "/labels/2/a").json["taken"] is not is_reported
     assert ("A497" in codes(text)) == is_reported
 
 

@@ -32,11 +32,11 @@ class Shop(Cell):
     def add(self, a: Value, b: Value) -> Value:
         return ops.add(a, b)
 
-    @handler("echo", "v")
+    @handler("echo", "v", changes=False)
     def echo(self, v: Value) -> Value:
         return v
 
-    @handler("boom")
+    @handler("boom", changes=False)
     def boom(self) -> Value:
         return ops.add(1, "x")
 
@@ -46,7 +46,7 @@ class Shop(Cell):
         self.emit("stocked", k, v)
         return {"ok": True}
 
-    @handler("all_stock")
+    @handler("all_stock", changes=False)
     def all_stock(self) -> Value:
         return self.stock.as_map()
 
@@ -55,22 +55,22 @@ class Shop(Cell):
         self.emit("shouted", v)
         return None
 
-    @handler("nap", "ms")
+    @handler("nap", "ms", changes=False)
     async def nap(self, ms: Value) -> Value:
         await so.sleep(ms)
         return "rested"
 
-    @handler("hold", "ms")
+    @handler("hold", "ms", changes=False)
     async def hold(self, ms: Value) -> Value:
         """Wait without releasing the cell lock."""
         await trio.sleep(ms / 1000)
         return "held"
 
-    @handler("headers", "name", "value")
+    @handler("headers", "name", "value", changes=False)
     def headers(self, name: Value, value: Value) -> Value:
         return {"_status": 200, "_body": "x", name: value}
 
-    @handler("feed")
+    @handler("feed", changes=False)
     def feed(self) -> Value:
         return {"_sse": True, "_streams": ["stocked"]}
 

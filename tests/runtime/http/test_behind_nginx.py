@@ -125,7 +125,7 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
             read_until(chat, b"\r\n\r\n")
             chat.sendall(b"\x81\x82\0\0\0\0hi")
             assert read_until(chat, b"}").endswith(b'{"got": "hi"}')
-            assert ask("GET", "/put/ink/5")[0] == 200
+            assert ask("POST", "/put/ink/5")[0] == 200
             assert b'data: ["ink", 5]' in read_until(stream, b"5]")
 
 

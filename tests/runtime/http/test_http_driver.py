@@ -510,8 +510,7 @@ def test_cross_origin_pages_change_nothing() -> None:
             for foreign in ("https://evil.example", "null", "http://here.evil.example", "http://["):
                 assert await post(f"Origin: {foreign}") == 403
             assert await post("Origin: https://evil.example", method="DELETE") == 403
-            assert await post("Sec-Fetch-Site: cross-site", method="GET") == 403, "a picture"
-            assert await post(method="GET") == 200
+            assert await post("Sec-Fetch-Site: cross-site", method="GET") == 405, "a picture"
             status, _, body = await client.ask(
                 "GET", "/add/1/2", b"", "Origin: https://evil.example"
             )
@@ -613,8 +612,8 @@ def test_an_event_stream_filters_by_name_and_stays_alive() -> None:
             assert headers["x-accel-buffering"] == "no"
             connected = b'event: connected\ndata: {"status":"connected"}\n\n'
             assert without_id(await chunk(client)) == connected
-            await other.ask("GET", "/shout/x")
-            await other.ask("GET", "/put/pen/3")
+            await other.ask("POST", "/shout/x")
+            await other.ask("POST", "/put/pen/3")
             assert without_id(await chunk(client)) == b'event: stocked\ndata: ["pen", 3]\n\n'
             begin = trio.current_time()
             assert await chunk(client) == b": keepalive\n\n"
@@ -647,18 +646,18 @@ def test_a_reconnecting_client_gets_missed_events() -> None:
 
             client = await listen()
             begun = (await chunk(client)).splitlines()[0]
-            await other.ask("GET", "/put/pen/1")
+            await other.ask("POST", "/put/pen/1")
             seen = (await chunk(client)).splitlines()[0]
             await client.stream.aclose()
-            await other.ask("GET", "/put/pen/2")
-            await other.ask("GET", "/shout/x")  # not subscribed to
-            await other.ask("GET", "/put/pen/3")
+            await other.ask("POST", "/put/pen/2")
+            await other.ask("POST", "/shout/x")  # not subscribed to
+            await other.ask("POST", "/put/pen/3")
             for last, numbers in ((seen, (2, 3)), (begun, (1, 2, 3)), (b"id: other-1", ())):
                 client = await listen(f"Last-Event-ID: {last[4:].decode()}")
                 assert (b"event: gap" in await chunk(client)) == (not numbers)
                 for number in numbers:
                     assert f'["pen", {number}]'.encode() in await chunk(client)
-                await other.ask("GET", "/put/ink/1")
+                await other.ask("POST", "/put/ink/1")
                 assert b'["ink", 1]' in await chunk(client)
                 await client.stream.aclose()
 
@@ -690,10 +689,10 @@ def test_a_stream_that_breaks_while_sending_is_harmless() -> None:
                 await client.stream.receive_stream.aclose()
             else:
                 await client.stream.aclose()
-            assert (await server.client().ask("GET", "/put/pen/3"))[0] == 200
+            assert (await server.client().ask("POST", "/put/pen/3"))[0] == 200
             await trio.testing.wait_all_tasks_blocked()
             assert not server.site.app.events._subscribers
-            assert (await server.client().ask("GET", "/put/pen/4"))[0] == 200
+            assert (await server.client().ask("POST", "/put/pen/4"))[0] == 200
         assert out.getvalue() == ""
 
     run(test)

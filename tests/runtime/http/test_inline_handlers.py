@@ -61,7 +61,7 @@ class Gated(StandaloneEngine):
 
 
 def put(name: str, number: int = 1) -> bytes:
-    return b"GET /put/%b/%d HTTP/1.1\r\nHost: here\r\n\r\n" % (name.encode(), number)
+    return b"POST /put/%b/%d HTTP/1.1\r\nHost: here\r\n\r\n" % (name.encode(), number)
 
 
 async def silent(client: Client) -> bool:
@@ -103,7 +103,7 @@ def test_each_request_of_a_failed_group_commit_gets_an_error(
     async def test() -> None:
         async with serving(engine=StandaloneEngine(tmp_path)) as server:
             clients = [server.client() for _ in range(3)]
-            assert (await clients[0].ask("GET", "/put/kept/1"))[0] == 200
+            assert (await clients[0].ask("POST", "/put/kept/1"))[0] == 200
             with monkeypatch.context() as patched:
                 patched.setattr(Database, "write", refuse)
                 for client in clients:
@@ -137,10 +137,10 @@ def test_a_single_client_commits_immediately(
         async with serving(engine=engine) as server:
             client = server.client()
             await become_alone(client)
-            assert (await client.ask("GET", "/put/kept/1"))[0] == 200
+            assert (await client.ask("POST", "/put/kept/1"))[0] == 200
             assert engine.groups == [1]
             monkeypatch.setattr(Database, "write", refuse)
-            status, _, body = await client.ask("GET", "/put/lost/1")
+            status, _, body = await client.ask("POST", "/put/lost/1")
             assert (status, body) == (500, b'{"error": "storage error: no room"}')
             assert await client.json("GET", "/all_stock") == {"kept": 1}
 
@@ -183,7 +183,7 @@ def test_a_conflicting_commit_is_retried(tmp_path: Path) -> None:
         engine = Late(tmp_path)
         async with serving(engine=engine) as server:
             client = server.client()
-            assert (await client.ask("GET", "/put/a/1"))[2] == b'{"ok": true}'
+            assert (await client.ask("POST", "/put/a/1"))[2] == b'{"ok": true}'
             assert engine.waits == 2
             assert (await client.ask("GET", "/add/1/2"))[2] == THREE
 
@@ -413,7 +413,7 @@ def test_sockets_without_a_shared_poller(
             monkeypatch.setattr(socket_poller.Poller, "add", refuse)
         async with serving(engine=StandaloneEngine(tmp_path)) as server:
             client = server.client()
-            assert (await client.ask("GET", "/put/a/1"))[2] == b'{"ok": true}'
+            assert (await client.ask("POST", "/put/a/1"))[2] == b'{"ok": true}'
             assert (await client.ask("GET", "/add/1/2"))[2] == THREE
 
     run(test, quiet=QUIET)

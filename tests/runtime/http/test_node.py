@@ -55,18 +55,20 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
-        assert list(map(said, running.lines[:7])) == [
+        assert list(map(said, running.lines[:8])) == [
             f"soma serve v{VERSION}",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
             "_secret, ws]",
+            "serving: add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, ws"
+            " (to serve a handler, give it a route or declare it as a `signal` in a `face`)",
             f"database: {tmp_path}/data/soma.db",
             f"listening on http://localhost:{port}",
             f"dashboard: http://localhost:{port}/__soma/",
             "---",
         ]
         assert running.exchange("GET", "/add/1/2")[:2] == (200, b'{"result": 3}')
-        assert running.exchange("GET", "/put/pen/3")[:2] == (200, b'{"ok": true}')
+        assert running.exchange("POST", "/put/pen/3")[:2] == (200, b'{"ok": true}')
         assert running.exchange("GET", "/__soma/ready").status == 200
         assert running.stop() == 0
     with node(tmp_path / "data") as again:
@@ -165,7 +167,7 @@ def test_streams_and_sockets_over_tcp_end_with_the_node(tmp_path: Path) -> None:
             assert read_until(chat, b"}").endswith(b'{"got": "hi"}')
             stream.sendall(b"GET /feed HTTP/1.1\r\nHost: here\r\n\r\n")
             read_until(stream, b'"connected"}')
-            assert running.exchange("GET", "/put/pen/3").status == 200
+            assert running.exchange("POST", "/put/pen/3").status == 200
             assert b'data: ["pen", 3]' in read_until(stream, b"3]")
             assert b'{"event":"stocked","data":["pen", 3]}' in read_until(chat, b"}")
             running.process.send_signal(signal.SIGTERM)
@@ -183,7 +185,7 @@ def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
         def put(worker: int) -> None:
             for number in range(100_000):
                 try:
-                    status = running.exchange("GET", f"/put/w{worker}-{number}/{number}").status
+                    status = running.exchange("POST", f"/put/w{worker}-{number}/{number}").status
                 except (OSError, http.client.HTTPException):
                     return  # killed
                 assert status == 200

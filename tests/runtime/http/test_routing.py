@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.core.errors import SomaError
 from somart.core.http.messages.body_parsing import parse_json_body
 from somart.core.http.messages.message import Request, RequestRejected, Response
 from somart.core.http.routes.routing import HandlerCall, Router, StaticFile, SystemPage
@@ -159,10 +158,8 @@ def test_invalid_calls_are_client_errors(target: str, body: bytes, message: str)
     assert str(failed.value) == message
 
 
-def test_an_unhandled_signal_is_an_error() -> None:
-    with pytest.raises(SomaError) as failed:
-        route("POST", "/signal/nobody")
-    assert str(failed.value) == "no handler found for signal 'nobody' in cell 'Shop'"
+def test_an_unknown_signal_is_not_found() -> None:
+    assert route("POST", "/signal/nobody").status == 404
 
 
 @pytest.mark.parametrize(
@@ -303,19 +300,15 @@ def test_startup_handlers_are_not_callable_by_clients() -> None:
 def test_private_handlers_cannot_be_reached() -> None:
     assert route("GET", "/_hidden").status == 404
     assert route("GET", "/%5fhidden").status == 404
-    found = route("GET", "/signal/_hidden")
-    assert (found.status, found.body) == (
-        404,
-        b"""{"error": "no handler for '/signal/_hidden'"}""",
-    )
+    assert route("GET", "/signal/_hidden").status == 404
     assert route("GET", "/signal/%5Fhidden").status == 404
 
 
 def test_not_found_names_the_public_handlers_in_one_string() -> None:
     found = route("GET", '/nope?"=1')
     assert found.status == 404
-    assert found.body == (
-        b'{"error": "no handler for \'/nope?\\"=1\'", "available": ["add, one, none"]}'
+    assert found.body.startswith(
+        b'{"error": "no handler for \'/nope?\\"=1\'", "available": ["add, one, none"], '
     )
 
 

@@ -87,7 +87,7 @@ def test_messages_events_and_errors() -> None:
             assert json.loads(await client.heard()) == {"error": "cannot add Int and String: 1 + x"}
             await harness.client().ask("POST", "/shout", b'say "hi"')
             assert await client.heard() == '{"event":"shouted","data":"say \\"hi\\""}'
-            await harness.client().ask("GET", "/put/pen/3")
+            await harness.client().ask("POST", "/put/pen/3")
             assert await client.heard() == '{"event":"stocked","data":["pen", 3]}'
 
     run(test)

@@ -16,10 +16,12 @@ from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.http.servers.asgi_adapter import Application, HostedResponse
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.support.faces import add_faces
 
 
 def check_served(argv: list[str], requests: list[dict[str, Any]], folder: Path) -> None:
     """Start the program in `folder`, send the requests in order and check each response."""
+    add_faces(argv[1])
     unit = read_runnable(argv[1])
     assert unit is not None
     spec = compile_in_memory(unit)

@@ -17,6 +17,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.sim.failure_minimizer import ddmin
+from tests.support.faces import with_faces
 from tests.support.programs import compile_program
 from tests.system.model.features.base import Mismatch
 from tests.system.model.features.slots import VERSIONS
@@ -40,7 +41,7 @@ SMALL_LIMITS = {
 
 @lru_cache(maxsize=32)
 def _compile(source):
-    loaded = load_text(source, "generated.cell")
+    loaded = load_text(with_faces(source), "generated.cell")
     assert loaded.program is not None, f"{loaded.diagnostics}\n{source}"
     errors = [
         one for one in check_program(loaded.program, Manifest()) if one.severity is Severity.ERROR
