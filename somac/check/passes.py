@@ -16,6 +16,7 @@ from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
+from .contracts.route_access import check_route_access
 from .contracts.settings import check_settings
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
@@ -35,7 +36,7 @@ from .http.control_names import check_control_names
 from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
-from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
+from .http.routes import check_routes, check_token_issuer
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
@@ -140,7 +141,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_durability,
     check_start_hooks,
     check_irrevocable,
-    check_unauthenticated_writes,
+    check_route_access,
     advise_later,
     advise_progress,
     check_idempotency,

@@ -157,7 +157,7 @@ cells#memory
     reference               SLOT           every database holds all rows
 
 cells#unique-constraints
-    unique(email)           SLOT           these fields are unique across rows
+    unique(email)           SLOT           these fields are unique; with `global`, across tenants
 
 query-planner#explicit-indexes
     indexed(customer)       SLOT           indexes the rows by these fields
@@ -255,7 +255,7 @@ policies#declaring-a-policy
     public                  POLICY         anonymous callers may pass it too
     proved                  POLICY         `soma verify` fails if hidden rows may disable a check
     except_cascade          POLICY         a cascade may delete the rows that it protects
-    any_caller              POLICY         its lookup is meant to be the same for all callers
+    any_caller              POLICY         it is meant to hold whoever the caller is
 
 schema-changes#renaming-with-was
     was old_name            RENAMED        the name under which its data is stored
