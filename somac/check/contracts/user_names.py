@@ -1,4 +1,4 @@
-"""Warns where a program can give somebody the name of an identity provider's user."""
+"""Reports where a program can give somebody the name of an identity provider's user."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from ...manifest import ProviderSection
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body, handler_body
 from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.effects import Operation
 from ..context import CheckContext, diagnose
 from .password_paths import PASSWORD_BUILTINS, may_skip_password
 
@@ -37,6 +38,11 @@ def check_user_names(context: CheckContext) -> Iterator[Diagnostic]:
             how = "" if isinstance(node, n.Handler) else " with `sign_in` or `issue_token`"
             message = f"'{entry.name}' can give a caller the name of a user of {title}{how}"
             yield diagnose("W409", message, node, _fix(entry.name, title, has_prefix))
+
+
+def names_user(operation: Operation) -> bool:
+    """Return whether an operation gives a client a session or a token."""
+    return operation.name in _NAMING and bool(operation.args) and operation.slot is None
 
 
 def _fix(handler: str, title: str, has_prefix: bool) -> str:
@@ -70,12 +76,11 @@ def _names(context: CheckContext) -> Iterator[tuple[Body, n.Node, str, bool]]:
     for entry in client_handlers(context.program):
         operations = [operation for operation, _ in effects.reached(entry, Effect.ANY)]
         has_password = any(operation.name in PASSWORD_BUILTINS for operation in operations)
-        for body, node, _, name, args, slot in operations:
-            if name in _NAMING and args and slot is None:
-                user = _definition(context, body, args[0])
-                if not _is_caller(context, body, user):
-                    is_enforced = has_password and not may_skip_password(effects.graph, entry, node)
-                    yield entry, node, _known_start(user), is_enforced
+        for body, node, _, _, args, _ in filter(names_user, operations):
+            user = _definition(context, body, args[0])
+            if not _is_caller(context, body, user):
+                is_enforced = has_password and not may_skip_password(effects.graph, entry, node)
+                yield entry, node, _known_start(user), is_enforced
     for cell, handler in identity_handlers(context.program, AUTHENTICATE):
         entry = handler_body(cell, handler)
         starts = {_known_start(user) for user in _user_fields(context, entry)}

@@ -1,4 +1,4 @@
-"""Checks of a program's HTTP API: its routes, error handler, tokens and authentication."""
+"""Checks of a program's HTTP API: its routes, error handler and tokens."""
 
 from __future__ import annotations
 
@@ -17,13 +17,8 @@ from ...frontend.catalogue.annotations import (
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.route_paths import PREFIX
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import Program, handlers_of, per_program, sections
-from ...resolve.annotations.access_control import (
-    PUBLIC,
-    SIGNED,
-    enforced_access,
-    uses_authentication,
-)
+from ...frontend.program import Program, per_program, sections
+from ...resolve.annotations.access_control import SIGNED
 from ...resolve.annotations.routes import (
     EMBED,
     ERROR_HANDLER,
@@ -36,17 +31,14 @@ from ...resolve.annotations.routes import (
     routed_handlers,
     status_of,
 )
-from ...resolve.code.bodies import handler_body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.effects import effects_of
-from ...resolve.code.jobs import internal_handlers
-from ..context import CheckContext, diagnose, error
+from ..context import CheckContext, error
 from .edge_annotations import edge_annotation_errors
 from .parameters import ambiguous_body, check_parameters, forms_without_routes
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 
-_SIGN_UP = re.compile(r"(?i)(?<![a-z])(register|registrations?|sign[-_]?up)([-_]?user)?/?$")
 _KIND = "invalid_route"
 _LITERAL = re.compile(r"(?!\.\.?$|[:*])[^\s{}<>?#%\\\x00-\x1f]+")
 """Excludes `:id`, `<id>` and `*`, which are variables in other frameworks."""
@@ -259,48 +251,6 @@ def _check_error_handlers(
         else:
             continue
         yield error("E404", _KIND, f"error handler '{handler.name}' {problem}", handler, fix)
-
-
-def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on each handler that writes and that anyone may call.
-
-    A program with no access annotations is assumed to be open on purpose, as behind a gateway.
-    """
-    if not uses_authentication(context.program):
-        return
-    writing = writing_bodies(context.program)
-    inner = internal_handlers(context.program)
-    for cell in context.program.live:
-        for handler in handlers_of(cell).values():
-            hook = handler.name in START_HOOKS and not handler.params
-            decided = (
-                enforced_access(context.program, handler) is not None
-                or PUBLIC in handler.annotations
-            )
-            hidden = handler.name.startswith("_") or id(handler.body) in inner
-            if hook or decided or hidden or id(handler.body) not in writing:
-                continue
-            if _is_sign_up(context, cell, handler):
-                continue
-            yield diagnose(
-                "A314",
-                f"handler '{handler.name}' of cell '{cell.name}' writes data but requires no"
-                " authentication",
-                handler,
-                "add `[user]`, `[role(…)]` or `[signed(…)]`, or `[public]` if this is intended",
-            )
-
-
-def _is_sign_up(context: CheckContext, cell: n.Cell, handler: n.Handler) -> bool:
-    """Return whether a route creates an account, which its caller cannot have yet.
-
-    Neither sign suffices: a password reset hashes too, and `register` may be for an event.
-    """
-    paths = [route.path for route in handler.routes if route.method == "POST"]
-    if not paths or not any(map(_SIGN_UP.search, (handler.name, *paths))):
-        return False
-    reached = context.effects.reached(handler_body(cell, handler), Effect.ANY)
-    return any(operation.name == "hash_password" for operation, _ in reached)
 
 
 def writing_bodies(program: Program) -> set[int]:

@@ -80,7 +80,7 @@ def _inherited_login(cell: n.Cell, handler: n.Handler) -> Diagnostic:
         f"webhook '{handler.name}' also needs a login, because cell '{cell.name}' has `{rule}`:"
         " a request that is only signed gets 401"
     )
-    fix = f"add `public`, so that the signature is enough, or `{rule}` if it needs both"
+    fix = f"add `{rule}` if its senders do log in, or `public` if the signature is enough"
     return diagnose("W137", message, handler, fix)
 
 

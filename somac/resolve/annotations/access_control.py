@@ -45,6 +45,23 @@ class AccessPolicy(Frozen):
     signed: tuple[str, ...] = ()
     also: tuple[AccessPolicy, ...] = ()
 
+    @property
+    def needs_user(self) -> bool:
+        return self.user or bool(self.roles)
+
+    def lacks(self, other: AccessPolicy) -> str:
+        """Return a rule of `other` that a caller who meets this policy may not meet, or ""."""
+        for word in NAMED:
+            for names in other._choices(word):
+                if not any({*own} <= {*names} for own in self._choices(word)):
+                    return f"{word}({', '.join(names)})"
+        return USER if other.needs_user and not self.needs_user else ""
+
+    def _choices(self, word: str) -> list[tuple[str, ...]]:
+        """Return the names in each annotation of one kind."""
+        choices = (rule.roles if word == ROLE else rule.signed for rule in (self, *self.also))
+        return [names for names in choices if names]
+
 
 def access_of(handler: n.Handler) -> AccessPolicy | None:
     """Return a handler's declared access policy, or None if it is open to everyone."""
@@ -82,11 +99,6 @@ def names_of(handler: n.Handler, word: str) -> tuple[str, ...]:
     """Return the distinct arguments of the handler's `word` annotations."""
     found = (name for note in handler.named if note.word == word for name in note.names)
     return tuple(dict.fromkeys(found))
-
-
-def uses_authentication(program: Program) -> bool:
-    """Return whether any handler in the program requires authentication."""
-    return any(access_of(h) for cell in program.live for h in handlers_of(cell).values())
 
 
 def credential_source(program: Program, handler: n.Handler) -> tuple[str, str]:
