@@ -713,6 +713,8 @@ class Property(Node):
     args: tuple[Int | Float | Str | Bool | Percent | Duration, ...] = ()
     target: str = field(default="", repr=False)
     """The slot of `references(a -> Cell.slot)`, whose cell loading has taken out of `args`."""
+    is_global: bool = field(default=False, repr=False)
+    """Whether loading has taken `global` out of the `args` of a `unique`."""
 
 
 class Workflow(Handler):

@@ -34,7 +34,7 @@ from ..reports.policy_verdicts import (
     judged_policies,
 )
 from ..resolve.access.absence_checks import AbsenceCheck, HiddenRead, absence_checks
-from ..resolve.access.defeated_checks import is_scoped_query
+from ..resolve.access.defeated_checks import is_accepted, is_scoped_query
 from ..resolve.access.policies import policies_of, restricting
 from ..resolve.access.policy_gaps import policy_gaps
 from ..resolve.code.bodies import Body
@@ -83,7 +83,11 @@ class PolicyVerification:
         self.policies = options.selection.policies_in(program)
         hiding = (x.slot for x in self.policies if restricting(program, x.slot))
         self._hiding = {id(slot): slot for slot in hiding}
-        self._scoped = [x for x in absence_checks(program) if is_scoped_query(program, x)]
+        self._scoped = [
+            check
+            for check in absence_checks(program)
+            if is_scoped_query(program, check) or is_accepted(program, check)
+        ]
         self._replies = ReplyCache(options.cache, _TOPIC)
         self._prover: AccessProver | None = None
         self.groups: list[CheckGroup] = []
@@ -273,10 +277,9 @@ def _groups(program: Program) -> list[list[AbsenceCheck]]:
     """
     groups: dict[tuple[int, int, int | None], list[AbsenceCheck]] = {}
     for check in absence_checks(program):
-        is_scoped = is_scoped_query(program, check)
-        if is_scoped and check.per_user:
+        if is_accepted(program, check):
             continue
-        condition = id(check.condition) if is_scoped else None
+        condition = id(check.condition) if is_scoped_query(program, check) else None
         groups.setdefault((id(check.entry.root), id(check.read.slot), condition), []).append(check)
     return list(groups.values())
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from functools import partial
 
 from ...frontend import nodes as n
@@ -13,7 +12,6 @@ from ...frontend.declarations.policies import CALLER
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.linking.slot_names import spelling_of
 from ...frontend.program import Program
-from ...frontend.text_edits import Edit
 from ...resolve.access.audiences import audience_of, channel_options, named_slot
 from ...resolve.access.policies import bypasses, policies_at, policies_of
 from ...resolve.access.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
@@ -82,7 +80,8 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
     flow = protected_flow(program)
     jobs = [call for call in flow.jobs.values() if not call.cancels and call.callee]
     for call in jobs:
-        if not (call.node.audience or call.caller.is_test) and (risk := _job_risk(context, call)):
+        is_written = not (call.caller.is_test or call.node.site in program.generated_spans)
+        if is_written and not call.node.audience and (risk := _job_risk(context, call)):
             message = f"job '{call.node.name}' names no audience, so {risk}"
             yield _missing(call.node, message, _job_audience(context, call))
     in_jobs = effects.graph.reachable(body for call in jobs for body in job_bodies(call))
@@ -109,12 +108,11 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _missing(node: n.Node, message: str, proposal: str) -> Diagnostic:
-    if not proposal:
-        return diagnose("W257", message, node, "add `[row slot[key]]`, `[caller]` or `[public]`")
-    options = node.options if isinstance(node, n.Later) else channel_options(node)
-    at = (options[-1] if options else node).span.end
-    edit = Edit(at, at, f", {proposal}" if options else f" [{proposal}]")
-    return replace(diagnose("W257", message, node, f"add `[{proposal}]`"), edits=(edit,))
+    """An audience grants access, so only the author may write one."""
+    fix = f"add `[row slot[key]]` or `[{CALLER}]`, or `[{PUBLIC}]` if anybody may see it"
+    return diagnose(
+        "W257", message, node, fix if proposal in ("", PUBLIC) else f"add `[{proposal}]`"
+    )
 
 
 def _default(context: CheckContext, body: Body) -> str:

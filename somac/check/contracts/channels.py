@@ -1,4 +1,4 @@
-"""Warns of events that are checked for every listener, and of streams that miss their events."""
+"""Reports events that are checked for every listener, and streams that miss their events."""
 
 from __future__ import annotations
 

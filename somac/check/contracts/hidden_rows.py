@@ -1,4 +1,4 @@
-"""Reports the checks and loops that a read policy switches off, because it hides their rows."""
+"""Reports the checks, sums and loops that go wrong because a read policy hides their rows."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ from somart.core.model.workflow_spec import is_generated
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...resolve.access.absence_checks import absence_checks
-from ...resolve.access.defeated_checks import defeating_policy
+from ...frontend.program import Program
+from ...resolve.access.absence_checks import AbsenceCheck, absence_checks
+from ...resolve.access.defeated_checks import defeating_policy, has_own_rows
 from ...resolve.access.partial_loops import partial_loops
+from ...resolve.access.partial_reads import partial_reads
 from ...resolve.access.policies import BYPASS, PER_USER, restricting
 from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.code.effects import Operation
@@ -20,10 +22,15 @@ from ..context import CheckContext, diagnose
 
 
 def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the reads and loops in the program's own text. A workflow's runs keep their row."""
+    reported = (*_delayed_reads(context), *_partial_loops(context), *_misleading_reads(context))
+    return (error for error in reported if error.span not in context.program.generated_spans)
+
+
+def _misleading_reads(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each read once, for the first handler that it misleads."""
     program, reported = context.program, set()
-    yield from _delayed_reads(context)
-    yield from _partial_loops(context)
+    loops = {partial.loop.span for partial in partial_loops(program)}
     for check in absence_checks(program):
         node, name, slot = check.read.nodes[0], check.entry.name, check.read.slot.name
         if id(node) in reported or (policy := defeating_policy(program, check)) is None:
@@ -35,8 +42,23 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
             fix = f"add `{BYPASS}` to '{name}'"
         else:
             message = f"handler '{name}' passes this check of '{slot}' whenever {hides} the row"
-            fix = f"let callers read the rows about them, or check in a helper with `[{BYPASS}]`"
+            fix = _fix(program, check)
         yield diagnose("W129", message, node, fix)
+    for check, node, policy in partial_reads(program):
+        if id(node) not in reported and check.condition.span not in loops:
+            reported.update(map(id, check.read.nodes))
+            message = (
+                f"this read decides what '{check.entry.name}' writes, but misses the rows of"
+                f" '{policy.slot.name}' that policy \"{policy.node.name}\" hides from the caller"
+            )
+            yield diagnose("W129", message, node, _fix(program, check))
+
+
+def _fix(program: Program, check: AbsenceCheck) -> str:
+    fix = f"select only rows that the caller may read, or read them in a helper with `[{BYPASS}]`"
+    if has_own_rows(program, check):
+        fix += f"; if only the caller's rows are meant, add `{PER_USER}` to the handler"
+    return fix
 
 
 def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:

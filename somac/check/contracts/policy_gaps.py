@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.declarations.absent_callers import claim_name
@@ -12,20 +11,18 @@ from ...frontend.declarations.foreign_keys import CASCADE, KEY, VALUE, ForeignKe
 from ...frontend.declarations.policies import ANY_CALLER, EXCEPT_CASCADE, READ
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, slots_of
-from ...frontend.text_edits import Edit
-from ...resolve.access.absence_checks import absence_checks
+from ...resolve.access.absence_checks import absence_checks, deciding_reads
 from ...resolve.access.audiences import is_public_slot
-from ...resolve.access.defeated_checks import is_scoped_query
+from ...resolve.access.defeated_checks import is_accepted
 from ...resolve.access.ignored_callers import ignored_callers
+from ...resolve.access.open_writes import open_writes
 from ...resolve.access.partial_loops import partial_loops
 from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.routes import is_published
-from ..context import CheckContext, diagnose
-from .tenants import property_edit, unmarked_slots
-
-_POLICY_HEAD = re.compile(r'policy\s*"(?:[^"\\]|\\.)*"(\s*\[[\w\s,]*\w)?')
+from ..context import CheckContext, diagnose, error
+from .tenants import unmarked_slots
 
 
 def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
@@ -39,6 +36,7 @@ def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
                 yield from _stricter_policies(context, key, policies)
         yield from _untyped_claims(context, policies)
         yield from _ignored_callers(context.program)
+        yield from _open_writes(context.program)
 
 
 def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
@@ -46,8 +44,8 @@ def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
     annotated = [body for body in context.effects.graph.bodies if is_per_user(body)]
     if not annotated:
         return
-    scoped = (check for check in absence_checks(program) if is_scoped_query(program, check))
-    used = {id(body.root) for check in scoped for body in check.per_user}
+    checks = (*absence_checks(program), *deciding_reads(program))
+    used = {id(body.root) for x in checks if is_accepted(program, x) for body in x.per_user}
     used.update(id(body.root) for loop in partial_loops(program) for body in loop.per_user)
     for body in annotated:
         if body.handler and id(body.root) not in used:
@@ -67,8 +65,7 @@ def _open_slots(
         if not (is_public_slot(slot) or any(policy.slot is slot for policy in policies)):
             message = f"slot '{slot.name}' has no policy, so only its handlers protect it"
             fix = f'add `policy "…" for row in {slot.name} {{ … }}`, or declare it `[{PUBLIC}]`'
-            edits = (property_edit(slot, PUBLIC),)
-            yield replace(diagnose("W123", message, slot, fix), edits=edits)
+            yield diagnose("W123", message, slot, fix)
 
 
 def _ignored_callers(program: Program) -> Iterator[Diagnostic]:
@@ -79,6 +76,31 @@ def _ignored_callers(program: Program) -> Iterator[Diagnostic]:
         )
         fix = f"test `caller.user` there, or add `{ANY_CALLER}` to the policy's annotations"
         yield diagnose("W128", message, policy.node, fix)
+
+
+def _open_writes(program: Program) -> Iterator[Diagnostic]:
+    for policy, operations, is_unnamed in open_writes(program):
+        name, writes = policy.node.name, ", ".join(operations)
+        if is_unnamed:
+            message = (
+                f'policy "{name}" names no operation, so outsiders whom it admits could also'
+                f" {writes} rows of '{policy.slot.name}'"
+            )
+            fix = (
+                "mark it `[read]`, and add a `[write]` policy that tests the membership; if they"
+                " may write, mark it `[read, write]`"
+            )
+            yield error("E551", "invalid_policy", message, policy.node, fix)
+        else:
+            message = (
+                f'policy "{name}" can hold whoever the caller is, so any user could {writes}'
+                f" rows of '{policy.slot.name}'"
+            )
+            fix = (
+                "keep that condition to `[read]`, and test the caller in every case of a `[write]`"
+                f" policy; if anybody may write, add `{ANY_CALLER}` to the policy's annotations"
+            )
+            yield error("E553", "invalid_policy", message, policy.node, fix)
 
 
 # --- cascades -------------------------------------------------------------------------------------
@@ -93,8 +115,8 @@ def _stricter_policies(
     operation = "delete" if key.on_delete == CASCADE else "update"
     skipped = (policy for policy in policies if operation in policy.operations)
     for policy in (policy for policy in skipped if policy.slot is key.slot):
-        is_accepted = policy.is_open or EXCEPT_CASCADE in policy.node.annotations
-        if is_accepted or any(_implies(first, key, policy) for first in passed):
+        is_meant = policy.is_open or EXCEPT_CASCADE in policy.node.annotations
+        if is_meant or any(_implies(first, key, policy) for first in passed):
             continue
         if _callers_delete(context, parent):
             message = (
@@ -105,19 +127,7 @@ def _stricter_policies(
                 "the slot's `tenant(…)`" if policy.node.of_tenant else "the policy's annotations"
             )
             fix = f"remove `{key.on_delete}`, or add `{EXCEPT_CASCADE}` to {marks}"
-            yield replace(
-                diagnose("W124", message, policy.node, fix), edits=_exemption(policy.node)
-            )
-
-
-def _exemption(policy: n.Policy) -> tuple[Edit, ...]:
-    if policy.of_tenant and policy.span.text.endswith(")"):
-        at = policy.span.start + len(policy.span.text[:-1].rstrip().rstrip(","))
-        return (Edit(at, at, f", {EXCEPT_CASCADE}"),)
-    if (head := _POLICY_HEAD.match(policy.span.text)) is None:
-        return ()
-    at = policy.span.start + head.end()
-    return (Edit(at, at, f", {EXCEPT_CASCADE}" if head[1] else f" [{EXCEPT_CASCADE}]"),)
+            yield diagnose("W124", message, policy.node, fix)
 
 
 def _callers_delete(context: CheckContext, slot: n.Slot | None) -> bool:

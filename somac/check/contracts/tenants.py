@@ -36,10 +36,7 @@ def check_tenant(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _role_errors(context, tenant)
         yield from _open_grants(context, tenant)
         yield from (_unmarked_slot(*unmarked) for unmarked in unmarked_slots(context.program))
-        inherited: list[Diagnostic] = []
-        if _may_reuse_keys(context, tenant.slot):
-            inherited += _orphaned_slots(context.program, tenant)
-        yield from inherited or _unerased_slots(context, tenant)  # both ask for a cascade
+        yield from _leftover_rows(context, tenant)
 
 
 def without_tenant_handlers(program: Program, diagnostic: Diagnostic) -> Diagnostic:
@@ -81,64 +78,80 @@ def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
             yield tenant_error(slot, problem, fix)
 
 
-def _may_reuse_keys(context: CheckContext, tenants: n.Slot) -> bool:
-    """Return whether handlers delete tenants, and none creates one under a generated key."""
-    uses = [use for use in context.effects.on_slot(tenants) if not use.body.is_test]
-    for write in (use for use in uses if use.name == "set" and use.args):
-        parts = list(walk(write.args[0]))
-        for let in (x for x in context.resolution.nodes(write.body) if isinstance(x, n.Let)):
-            parts += walk(let.value) if n.Name(let.name) in parts else ()
-        draws_uuid = n.Call("uuid", ()) in parts
-        if draws_uuid or inserting_handlers(context.program, write.args[0]) is not None:
-            return False
-    return {"set", "delete"} <= {use.name for use in uses}
+def _leftover_rows(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
+    """Report the slots whose rows may stay when their tenant is deleted.
 
-
-def _orphaned_slots(program: Program, tenant: Tenant) -> Iterator[Diagnostic]:
-    """Report the slots whose rows no chain of required foreign keys ties to their tenant."""
-    keys = [key for cell in program.all_cells for key in foreign_keys(cell)]
-    required = [key for key in keys if not type_at(program, key.slot, key.path).optional]
-    tied = [tenant.slot]
-    for parent in tied:  # grows during iteration
-        tied += [x.slot for x in required if x.parent(program) is parent and x.slot not in tied]
-    for slot, path in _lasting_slots(program, tenant):
-        if slot not in tied:
+    There is no edit, because only the author can decide that data is to be deleted.
+    """
+    graph, name = context.effects.graph, tenant.slot.name
+    uses = context.effects.on_slot(tenant.slot)
+    deleters = [use.body for use in uses if use.name == "delete" and not use.body.is_test]
+    if not deleters:
+        return
+    if _may_reuse_keys(context, tenant.slot):  # before a job has deleted the rows
+        callers = (body for body in graph.reaching(deleters) if not body.is_test)
+        erased = _erased_by(context, graph.reachable(callers), by_cascade=False)
+        for slot, path in _untied_slots(context.program, tenant, erased):
             message = (
                 f"rows of '{slot.name}' may outlive their tenant, and a new tenant with the"
                 " same key would inherit them"
             )
             fix = (
-                f"add `references({path} -> {tenant.slot.name}, cascade)`, or create tenants"
+                f"add `references({path} -> {name}, cascade)`, or create tenants"
                 " under keys from `next_id()` or `uuid()`"
             )
             yield diagnose("W135", message, slot, fix)
-
-
-def _lasting_slots(program: Program, tenant: Tenant) -> Iterator[tuple[n.Slot, str]]:
-    """Yield the tenant's slots whose rows do not expire, each with the path of its tenant field."""
-    for cell in program.all_cells:
-        for slot in slots_of(cell).values():
-            if (path := tenant.field_of(slot)) and not slot_annotations(program, slot).expires:
-                yield slot, path
-
-
-def _unerased_slots(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
-    """Report the slots from which the deletion of a tenant removes nothing."""
-    uses = context.effects.on_slot(tenant.slot)
-    deleters = [use.body for use in uses if use.name == "delete" and not use.body.is_test]
-    if not deleters:
         return
-    operations = context.effects.in_bodies(_surrounding_code(context, deleters))
-    erased = {id(use.slot[1]) for use in operations if use.slot and use.name == "delete"}
-    for slot, path in _lasting_slots(context.program, tenant):
-        if id(slot) not in erased:
-            message = f"deleting a row of '{tenant.slot.name}' does not delete its '{slot.name}'"
-            fix = (
-                f"declare `references({path} -> {tenant.slot.name}, cascade)`, or delete the rows"
-                " before their tenant, in batches if they are many"
-            )
-            # No edit: only the author can decide that data is to be deleted.
-            yield diagnose("W136", message, slot, fix)
+    timers = [body for body in graph.bodies if body.kind == "every"]
+    erased = _erased_by(context, _surrounding_code(context, deleters + timers), by_cascade=True)
+    for slot, path in _untied_slots(context.program, tenant, erased):
+        message = f"deleting a row of '{name}' does not delete its '{slot.name}'"
+        fix = (
+            f"declare `references({path} -> {name}, cascade)`, or delete the rows"
+            " before their tenant, in batches if they are many"
+        )
+        yield diagnose("W136", message, slot, fix)
+
+
+def _may_reuse_keys(context: CheckContext, tenants: n.Slot) -> bool:
+    """Return whether handlers create tenants, and none does so under a generated key."""
+    uses = (use for use in context.effects.on_slot(tenants) if not use.body.is_test)
+    writes = [use for use in uses if use.name == "set" and use.args]
+    for write in writes:
+        parts = list(walk(write.args[0]))
+        for let in (x for x in context.resolution.nodes(write.body) if isinstance(x, n.Let)):
+            parts += walk(let.value) if n.Name(let.name) in parts else ()
+        graph = context.effects.graph
+        helpers = (edge.callee for part in parts for edge in graph.edges_at(write.body, part))
+        parts += [x for body in graph.reachable(helpers) for x in context.resolution.nodes(body)]
+        draws_uuid = n.Call("uuid", ()) in parts
+        if draws_uuid or inserting_handlers(context.program, write.args[0]) is not None:
+            return False
+    return bool(writes)
+
+
+def _erased_by(context: CheckContext, bodies: list[Body], by_cascade: bool) -> set[int]:
+    """Return the ids of the slots from which some bodies delete. A cascade has no arguments."""
+    deletions = (use for use in context.effects.in_bodies(bodies) if use.name == "delete")
+    return {id(use.slot[1]) for use in deletions if use.slot and (use.args or by_cascade)}
+
+
+def _untied_slots(
+    program: Program, tenant: Tenant, erased: set[int]
+) -> Iterator[tuple[n.Slot, str]]:
+    """Yield the tenant's slots whose rows last, each with the path of its tenant field.
+
+    Rows do not last if they expire, or if required foreign keys tie them to an `erased` slot.
+    """
+    keys = [key for cell in program.all_cells for key in foreign_keys(cell)]
+    required = [key for key in keys if not type_at(program, key.slot, key.path).optional]
+    slots = [slot for cell in program.all_cells for slot in slots_of(cell).values()]
+    tied = [slot for slot in slots if id(slot) in erased and tenant.field_of(slot)]
+    for parent in tied:  # grows during iteration
+        tied += [x.slot for x in required if x.parent(program) is parent and x.slot not in tied]
+    for slot in (slot for slot in slots if slot not in tied):
+        if (path := tenant.field_of(slot)) and not slot_annotations(program, slot).expires:
+            yield slot, path
 
 
 def _surrounding_code(context: CheckContext, bodies: list[Body]) -> list[Body]:
@@ -196,13 +209,15 @@ def _unmarked_slot(cell: n.Cell, slot: n.Slot, path: str) -> Diagnostic:
     accept = f"or add `{NO_TENANT}` if its rows belong to no tenant"
     if is_public_slot(slot):
         return diagnose("W127", message, slot, f"replace `public` by `tenant({path})`, {accept}")
-    # Its policies may admit outsiders on purpose, which an automatic fix must not end.
-    args = f"{path}, {CUSTOM_POLICIES}" if is_protected(cell, slot.name) else path
-    reported = diagnose("W127", message, slot, f"add `tenant({args})`, {accept}")
-    return replace(reported, edits=(property_edit(slot, f"tenant({args})"),))
+    if is_protected(cell, slot.name):
+        # No edit: its policies may admit outsiders, on purpose or because the property is missing.
+        custom = f"`tenant({path}, {CUSTOM_POLICIES})` if its policies are to admit outsiders"
+        return diagnose("W127", message, slot, f"add `tenant({path})`, or {custom}, {accept}")
+    reported = diagnose("W127", message, slot, f"add `tenant({path})`, {accept}")
+    return replace(reported, edits=(_property_edit(slot, f"tenant({path})"),))
 
 
-def property_edit(slot: n.Slot, text: str) -> Edit:
+def _property_edit(slot: n.Slot, text: str) -> Edit:
     """Return the edit that gives a slot another property."""
     last = slot.properties[-1] if slot.properties else slot.tenant or slot.was
     at, added = (last.span.end, f", {text}") if last else (slot.span.end, f" [{text}]")

@@ -1,4 +1,4 @@
-"""Checks that a `unique(…)` of a slot can have its effect."""
+"""Checks that a `unique(…)` of a slot can have its effect, and stays within its tenant."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from somart.core.values.scalars import PRIMITIVES
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
+from ...frontend.declarations.foreign_keys import KEY, foreign_keys
+from ...frontend.declarations.tenant_slots import GLOBAL, has_global_field, tenant_path
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import slots_of
+from ...frontend.program import Program, slots_of
+from ...resolve.access.tenants import tenant_of
 from ...resolve.annotations.scale_settings import consistency_of, is_replicated
 from ...resolve.annotations.unique_fields import (
     can_enforce_unique,
@@ -17,7 +20,7 @@ from ...resolve.annotations.unique_fields import (
     fields_of,
     unique_fields,
 )
-from ..context import CheckContext, diagnose
+from ..context import CheckContext, diagnose, error
 
 _SCALARS = frozenset(PRIMITIVES) - {"String"}
 
@@ -38,7 +41,36 @@ def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
                     f"move slot '{slot.name}' into a cell with `consistency: strong`, or remove"
                     " `unique`",
                 )
-            yield from _unknown_fields(slot, prop, context)
+            unknown = list(_unknown_fields(slot, prop, context))
+            yield from unknown or _omitted_tenant(context.program, cell, slot, prop)
+
+
+def _omitted_tenant(
+    program: Program, cell: n.Cell, slot: n.Slot, prop: n.Property
+) -> Iterator[Diagnostic]:
+    """Report a constraint whose rejection would reveal a value of another tenant."""
+    tenant, path = tenant_of(program), tenant_path(slot)
+    if tenant is None or path is None or slot is tenant.slot or prop.is_global:
+        return
+    # A foreign key stays within its tenant, and so determines it.
+    keys = (key for key in foreign_keys(cell) if key.slot is slot)
+    paths = [path, *(x.path for x in keys if (parent := x.parent(program)) and tenant_path(parent))]
+    fields = fields_of(prop)
+    if any(f"{one}.".startswith(f"{field}.") for one in paths for field in fields):
+        return
+    listed = ", ".join(fields)
+    message = (
+        f"unique({listed}) on '{slot.name}' spans all tenants, so it rejects and reveals the"
+        " values of another one"
+    )
+    if columns := [one for one in paths if not one.startswith(KEY)]:
+        fix = f"write `unique({columns[0]}, {listed})`"
+    else:
+        fix = f"include a field that has `references(field -> {tenant.slot.name})`"
+    accept = f"write `unique({listed}, {GLOBAL})`"
+    if has_global_field(program, slot):
+        accept = f"rename the field `{GLOBAL}` and {accept}"
+    yield error("E552", "other", message, prop, f"{fix}; if it should span them, {accept}")
 
 
 def _unknown_fields(slot: n.Slot, prop: n.Property, context: CheckContext) -> Iterator[Diagnostic]:

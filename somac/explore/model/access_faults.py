@@ -5,7 +5,7 @@
     leak           a response contains data from a row that its caller may not read
     foreign write  a caller changes another user's data under a bypass
 
-A hidden row in a scoped query, such as a quota per user, may be intended. The other faults are
+A hidden row in a scoped query, such as a quota per user, needs `[per_user]`. The other faults are
 judged for a *stranger*: a user without roles whom no other user has named. See design/verifier.md.
 """
 
@@ -22,8 +22,8 @@ from somart.core.errors import FINAL, INTERNAL
 from ...frontend import nodes as n
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program
-from ...resolve.access.absence_checks import AbsenceCheck
-from ...resolve.access.defeated_checks import is_scoped_query
+from ...resolve.access.absence_checks import AbsenceCheck, absence_checks
+from ...resolve.access.defeated_checks import is_accepted, is_scoped_query
 from ...resolve.access.policies import RowPolicy, policies_of, restricting
 from ...resolve.access.policy_gaps import Exposure, Grant, PolicyGaps
 from ...resolve.access.rights import rights_of
@@ -180,9 +180,16 @@ class FaultDetector:
                     f" `{slot.name}` is hidden: with that row, {difference}"
                 )
                 is_scoped = is_scoped_query(self._program, check)
-                yield Fault(
-                    SCOPED_QUERY if is_scoped else HIDDEN_ROW, policy, sentence, not is_scoped
-                )
+                kind: FaultKind = SCOPED_QUERY if is_scoped else HIDDEN_ROW
+                yield Fault(kind, policy, sentence, not self._has_accepted_rival(check))
+
+    def _has_accepted_rival(self, check: AbsenceCheck) -> bool:
+        """Return whether a check under `[per_user]` could explain what the hidden rows change."""
+        return any(
+            other.entry.root is check.entry.root and other.read.slot is check.read.slot
+            for other in absence_checks(self._program)
+            if is_accepted(self._program, other)
+        )
 
     def _if_revealed(self, step: AccessStep, check: AbsenceCheck, policy: RowPolicy) -> str:
         """Describe what a step would do with one slot's rows visible, or return "" if harmless."""

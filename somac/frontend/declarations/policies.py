@@ -24,14 +24,18 @@ WRITES = ("insert", "update", "delete")
 EXCEPT_CASCADE = "except_cascade"
 """The annotation that accepts that a cascade deletes rows which the policy would protect."""
 ANY_CALLER = "any_caller"
-"""The annotation that accepts a lookup whose result is the same for all callers."""
+"""The annotation that accepts a lookup, or a right to write, that is the same for all callers."""
+
+
+def named_operations(policy: n.Policy) -> tuple[str, ...]:
+    """Return the operations that the annotations of a policy name."""
+    marks = {*policy.annotations, *(WRITES if "write" in policy.annotations else ())}
+    return tuple(one for one in (READ, *WRITES) if one in marks)
 
 
 def operations_of(policy: n.Policy) -> tuple[str, ...]:
     """Return the operations that a policy restricts. Without any mark, all that it can."""
-    marks = {*policy.annotations, *(WRITES if "write" in policy.annotations else ())}
-    named = tuple(one for one in (READ, *WRITES) if one in marks)
-    return named or (WRITES if policy.of_changes else (READ, *WRITES))
+    return named_operations(policy) or (WRITES if policy.of_changes else (READ, *WRITES))
 
 
 def with_policy_handlers(program: Program) -> tuple[Program, list[Diagnostic]]:

@@ -33,6 +33,8 @@ CUSTOM_POLICIES = "custom_policies"
 """The option of a slot whose own policies replace the members' policy."""
 NO_TENANT = "no_tenant"
 """The property of a slot that only looks as if it belonged to a tenant."""
+GLOBAL = "global"
+"""The last argument of a `unique` that is meant to span all tenants."""
 _OPTIONS = (CUSTOM_POLICIES, EXCEPT_CASCADE)
 
 _KEY, _ROW, _OLD = n.Name("_own_key"), n.Name("_own_row"), n.Name("_old_row")
@@ -44,8 +46,12 @@ def tenant_path(slot: n.Slot) -> str | None:
     return next(iter(_words(slot)), None)
 
 
+def has_custom_policies(slot: n.Slot) -> bool:
+    return CUSTOM_POLICIES in _words(slot)[1:]
+
+
 def has_members_policy(slot: n.Slot) -> bool:
-    return tenant_path(slot) is not None and CUSTOM_POLICIES not in _words(slot)[1:]
+    return tenant_path(slot) is not None and not has_custom_policies(slot)
 
 
 def implied_handlers(cell: n.Cell) -> set[str]:
@@ -57,6 +63,37 @@ def implied_handlers(cell: n.Cell) -> set[str]:
 def _words(slot: n.Slot) -> list[str]:
     args = slot.tenant.args if slot.tenant else ()
     return [arg.value if isinstance(arg, n.Str) else arg.span.text for arg in args]
+
+
+def with_global_marks(program: Program) -> Program:
+    """Return the program with `global` taken out of each `unique`, and so of the stored schema."""
+
+    def marked(slot: n.Slot) -> n.Slot:
+        if has_global_field(program, slot):
+            return slot
+        return replace(slot, properties=tuple(map(_with_global_mark, slot.properties)))
+
+    slots = (slot for cell in program.all_cells for slot in slots_of(cell).values())
+    if not any(_ends_with_global(prop) for slot in slots for prop in slot.properties):
+        return program
+    return _with_each_cell(program, partial(_with_each_slot, marked))
+
+
+def has_global_field(program: Program, slot: n.Slot) -> bool:
+    """Return whether `global` may be a field of a slot's rows, which then hides the word."""
+    record = program.records.get(slot.type.args[-1].name) if slot.type.args else None
+    if record:
+        return any(field.name == GLOBAL for field in record.fields)
+    return all(prop.name != n.TENANT for prop in slot.all_properties)
+
+
+def _ends_with_global(prop: n.Property) -> bool:
+    last = prop.args[-1] if prop.name == "unique" and prop.args[1:] else None
+    return isinstance(last, n.Str) and last.value == GLOBAL
+
+
+def _with_global_mark(prop: n.Property) -> n.Property:
+    return replace(prop, args=prop.args[:-1], is_global=True) if _ends_with_global(prop) else prop
 
 
 def with_tenant_fields(program: Program) -> tuple[Program, list[Diagnostic]]:
@@ -103,8 +140,12 @@ def _with_marked_slots(tenant: n.Tenant, tenants: n.Slot, cell: n.Cell) -> n.Cel
         others = tuple(prop for prop in slot.properties if prop is not mark)
         return replace(slot, properties=others, tenant=mark)
 
+    return _with_each_slot(marked, cell)
+
+
+def _with_each_slot(change: Callable[[n.Slot], n.Slot], cell: n.Cell) -> n.Cell:
     parts = (
-        replace(part, slots=tuple(map(marked, part.slots))) if isinstance(part, n.Memory) else part
+        replace(part, slots=tuple(map(change, part.slots))) if isinstance(part, n.Memory) else part
         for part in cell.sections
     )
     return replace(cell, sections=tuple(parts))

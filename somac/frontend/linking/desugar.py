@@ -20,7 +20,7 @@ from ..declarations.policies import with_policy_handlers
 from ..declarations.row_rules import with_row_rules
 from ..declarations.settings import with_setting_calls, with_settings_cell
 from ..declarations.tenant_roles import with_membership_test, with_role_handler
-from ..declarations.tenant_slots import with_tenant_fields, with_tenant_isolation
+from ..declarations.tenant_slots import with_global_marks, with_tenant_fields, with_tenant_isolation
 from ..diagnostics import Diagnostic
 from ..expansion.constant_defaults import with_defaults
 from ..expansion.derived_records import with_derived_records
@@ -72,7 +72,7 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             _with_pipes_as_calls,
             with_derived_records,
         ),
-        (with_foreign_key_rules, with_tenant_fields),
+        (with_global_marks, with_foreign_key_rules, with_tenant_fields),
         (
             with_membership_test,
             with_tenant_isolation,

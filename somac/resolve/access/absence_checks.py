@@ -61,7 +61,8 @@ class AbsenceCheck(NamedTuple):
     `per_user` has the handlers with that annotation that are running at the read or the condition.
     A loop `only_guards_items` if its rejections are all in helpers that act, so that a missing row
     skips the action together with its guard. A condition that `is_handover` is no test itself, but
-    passes a value to a job or a later step, which may test it.
+    passes a value to a job or a later step, which may test it. One that `is_incidental` avoids
+    only the rejections of helpers that use slots, such as the 404 of a lookup for the response.
     """
 
     entry: Body
@@ -72,15 +73,31 @@ class AbsenceCheck(NamedTuple):
     per_user: tuple[Body, ...] = ()
     only_guards_items: bool = False
     is_handover: bool = False
+    is_incidental: bool = False
 
 
-@per_program
 def absence_checks(program: Program) -> list[AbsenceCheck]:
     """Return the checks of all calls that run under policies.
 
     A call that never has a user can miss any row, so each of its reads counts as a check.
     """
-    return [x for entry in rights_of(program).entries for x in _Finder(program, entry).checks()]
+    return _findings(program)[0]
+
+
+def deciding_reads(program: Program) -> list[AbsenceCheck]:
+    """Return the ways in which a missing row may decide what a call writes.
+
+    These are most checks, and the writes and jobs whose values, such as a sum or a default, rest on
+    the row. The `condition` is then that operation.
+    """
+    return _findings(program)[1]
+
+
+@per_program
+def _findings(program: Program) -> tuple[list[AbsenceCheck], list[AbsenceCheck]]:
+    finders = [_Finder(program, entry) for entry in rights_of(program).entries]
+    checks = [check for finder in finders for check in finder.checks()]
+    return checks, [check for finder in finders for check in finder.deciding_reads()]
 
 
 _Armed = tuple[str, AbsenceCheck, Effect]
@@ -91,6 +108,7 @@ class _Exit(NamedTuple):
 
     value: Flow
     present: frozenset[str] | None  # None if nothing gets there
+    first_reads: frozenset[str] = frozenset()  # those that no earlier code has made
 
 
 @dataclass
@@ -110,6 +128,7 @@ class _Finder:
         self._resolution = self._effects.resolution
         self._reads: dict[str, HiddenRead] = {}
         self._found: list[AbsenceCheck] = []
+        self._writes: list[AbsenceCheck] = []
         self._present: frozenset[str] | None = frozenset()
         self._armed: list[_Armed] = []
         """The checks that count as soon as one of some effects follows without the row."""
@@ -126,6 +145,11 @@ class _Finder:
         if rights_of(self._program).is_anonymous(entry):
             return [AbsenceCheck(entry, read, read.nodes[0], True) for read in self._reads.values()]
         return list({(x.read, id(x.condition), x.lets): x for x in self._found}.values())
+
+    def deciding_reads(self) -> list[AbsenceCheck]:
+        """Call this after `checks`. `partial_loops` judges the loops that act on each row."""
+        direct = (x for x in self._found if not (x.only_guards_items or x.is_incidental))
+        return [*direct, *self._writes]
 
     def _new(self, *operands: Flow) -> Flow:
         return opaque(f"#{next(self._numbers)}", operands)
@@ -231,6 +255,8 @@ class _Finder:
 
     def _performed(self, operation: Operation, args: list[Flow], result: Flow) -> Flow:
         self._trigger(operation.effects)
+        if operation.effects & (Effect.WRITE_SLOT | Effect.ENQUEUE):
+            self._note_write(operation.node, args)
         slot, outcome = self._read_by(operation)
         sees_all = any(is_exempt(frame.body) for frame in self._frames)
         if slot is None or sees_all or not restricting(self._program, slot):
@@ -245,6 +271,12 @@ class _Finder:
         read.per_user = self._per_user_handlers()
         self._column = self._column if args else None
         return Flow(f"{operation.name} {name}", {**result.absent, name: outcome})
+
+    def _note_write(self, node: n.Node, args: list[Flow]) -> None:
+        for name in dict.fromkeys(name for arg in args for name in arg.absent):
+            read = self._reads[name]
+            per_user = (*read.per_user, *self._per_user_handlers())
+            self._writes.append(AbsenceCheck(self._entry, read, node, False, per_user=per_user))
 
     def _read_by(self, operation: Operation) -> tuple[n.Slot | None, Outcome]:
         """Return the slot whose policies apply to an operation, and its result for a hidden row."""
@@ -295,13 +327,16 @@ class _Finder:
 
     def _merged(self, exits: list[_Exit], tested: Sequence[Flow]) -> Flow:
         """Continue after whichever of some branches has run, as the `tested` values decide."""
-        reached = [(value, present) for value, present in exits if present is not None]
+        reached = [(value, present) for value, present, _ in exits if present is not None]
         self._present = frozenset.intersection(*(x for _, x in reached)) if reached else None
         if len(reached) == 1:
             return reached[0][0]
         merged, absent = self._new(*tested, *(value for value, _ in reached)), {}
         for read in merged.absent:
-            outcomes = {value.without(read) for value, present in reached if read not in present}
+            values = [value for value, present in reached if read not in present]
+            if any(read in one.first_reads and read in one.value.absent for one in exits):
+                values = [value for value in values if read in value.absent]  # others skip it
+            outcomes = {value.without(read) for value in values}
             absent[read] = outcomes.pop() if len(outcomes) == 1 else UNKNOWN
         return merged._replace(absent=absent)
 
@@ -387,7 +422,8 @@ class _Finder:
         self._frames[-1].tested.append(test)
         self._arm(node, test, holds, ACTIONS)
         end, self._present = len(self._armed), self._given(test, holds)
-        result = _Exit(self._value(code), self._present)
+        earlier = frozenset(self._reads)
+        result = _Exit(self._value(code), self._present, frozenset(self._reads) - earlier)
         del self._armed[start:end]
         self._present = before
         return result
@@ -428,15 +464,23 @@ class _Finder:
             if any(map(_withholds, own)):
                 wanted |= Effect.READ_SLOT
             wanted = Effect.IMPURE if any(map(_rejects, reached)) else wanted
-            is_guard = isinstance(node, n.For) and not (leaves or self._rejects_without_acting(own))
+            is_guard = isinstance(node, n.For) and not (
+                leaves or self._rejects_without(own, ACTIONS)
+            )
+            is_incidental = not (leaves or self._rejects_without(own, Effect.READ_SLOT | ACTIONS))
             for read, check in self._favouring(node, test, holds):
-                yield read, check._replace(only_guards_items=is_guard), wanted
+                check = check._replace(only_guards_items=is_guard)
+                yield (
+                    read,
+                    check._replace(is_incidental=is_incidental and bool(check.read.key)),
+                    wanted,
+                )
 
-    def _rejects_without_acting(self, nodes: list[n.Node]) -> bool:
-        """Return whether code has a rejection outside the helpers that write or send."""
+    def _rejects_without(self, nodes: list[n.Node], effects: Effect) -> bool:
+        """Return whether code has a rejection outside the helpers with some effects."""
         body, graph = self._frames[-1].body, self._effects.graph
         callees = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
-        readers = graph.reachable(x for x in callees if not self._effects.summary(x) & ACTIONS)
+        readers = graph.reachable(x for x in callees if not self._effects.summary(x) & effects)
         inner = (node for reader in readers for node in self._resolution.nodes(reader))
         return any(map(_rejects, (*nodes, *inner)))
 

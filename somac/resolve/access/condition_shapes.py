@@ -4,7 +4,7 @@
 
 has two alternatives of one test each. The first compares the paths `row.author` and `caller.user`.
 The second uses `row.org`, `caller.user`, the slot `members`, its field `role` and the constant
-`Admin`. That is enough for warnings, which need no solver (design/tenant-isolation.md).
+`Admin`. That is enough for `soma check`, which has no solver (design/tenant-isolation.md).
 """
 
 from __future__ import annotations
@@ -50,12 +50,16 @@ ALWAYS: Alternatives = frozenset({frozenset()})
 
 
 class Listing(NamedTuple):
-    """A `node` that lists a slot while some bodies are `running`, and the `stages` after it."""
+    """A `node` that lists a slot while some bodies are `running`, and the `stages` after it.
+
+    The rows that have passed those are `selected`.
+    """
 
     slot: n.Slot
     node: n.Node
     running: tuple[Body, ...]
     stages: frozenset[Atom] = frozenset()
+    selected: Alternatives = ALWAYS
 
 
 class Shape(NamedTuple):

@@ -30,13 +30,23 @@ Grounds = set[frozenset[str]]
 
 def is_scoped_query(program: Program, check: AbsenceCheck) -> bool:
     """Return whether a check may be meant for the caller's own rows, as a quota per user is."""
-    if check.read.key or rights_of(program).is_anonymous(check.entry):
+    return not check.read.key and check.read.column is None and has_own_rows(program, check)
+
+
+def has_own_rows(program: Program, check: AbsenceCheck) -> bool:
+    """Return whether the policies show the caller some rows of a read, and not all or none."""
+    if rights_of(program).is_anonymous(check.entry):
         return False
     resolution = effects_of(program).resolution
-    return check.read.column is None and all(
+    return all(
         any(var.reads for var in resolution.scopes(policy.body).function.variables[1:3])
         for policy in restricting(program, check.read.slot)
     )
+
+
+def is_accepted(program: Program, check: AbsenceCheck) -> bool:
+    """Return whether `[per_user]` says that a check is meant only for the visible rows."""
+    return bool(check.per_user) and has_own_rows(program, check)
 
 
 def defeating_policy(program: Program, check: AbsenceCheck) -> RowPolicy | None:
@@ -46,7 +56,7 @@ def defeating_policy(program: Program, check: AbsenceCheck) -> RowPolicy | None:
         return next((policy for policy in policies if not policy.is_public), None)
     if not check.is_certain or check.read.is_stored or is_scoped_query(program, check):
         return None
-    if _is_row_of_run(program, check.read):
+    if is_accepted(program, check) or is_row_of_run(program, check.read):
         return None
     facts = [{frozenset[str]()}, *_established(program, check)]
     for policy in policies:
@@ -56,7 +66,7 @@ def defeating_policy(program: Program, check: AbsenceCheck) -> RowPolicy | None:
     return None
 
 
-def _is_row_of_run(program: Program, read: HiddenRead) -> bool:
+def is_row_of_run(program: Program, read: HiddenRead) -> bool:
     """Return whether a workflow reads its own row, to which a run keeps the right."""
     lookups = (
         node

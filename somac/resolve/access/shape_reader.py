@@ -36,11 +36,12 @@ def _alternatives(program: Program) -> dict[int, Alternatives]:
 
 @dataclass
 class _Frame:
-    """A running body or lambda. Its own conditions begin at `ShapeReader.known[start]`."""
+    """A running body or lambda. Its conditions begin at `start`, and its loops at `first_loop`."""
 
     body: Body
     variables: dict[str, Shape]
     start: int
+    first_loop: int
     returns: list[tuple[Alternatives, Shape]] = field(default_factory=list)
 
 
@@ -80,8 +81,16 @@ class ShapeReader:
             return Shape(atom, listings=(Listing(slot, operation.node, self.running),))
         return Shape(atom)
 
+    def staged(self, listing: Listing, stage: frozenset[Atom], selected: Alternatives) -> Listing:
+        """Return a listing after a builtin, which looks only at the `selected` rows."""
+        selected = all_of(listing.selected, selected)
+        return listing._replace(stages=listing.stages | stage, selected=selected)
+
+    def affect(self, condition: Alternatives = s.ALWAYS) -> None:
+        """Note that the current items of the `loops` matter to the call if a condition holds."""
+
     def _enter(self, body: Body, variables: dict[str, Shape], root: n.Node) -> Shape:
-        frame = _Frame(body, variables, len(self.known))
+        frame = _Frame(body, variables, len(self.known), len(self.loops))
         self._frames.append(frame)
         result = self._value(root)
         self._frames.pop()
@@ -153,12 +162,33 @@ class ShapeReader:
                 args.append(self._lambda(operand, args[0]))
             else:
                 args.append(self._value(operand))
-        result = self.perform(operation, args) if operation else _computed(node, args)
+        result = self.perform(operation, args) if operation else self._computed(node, args)
         for edge in self.effects.graph.edges_at(body, node):
             returned = self.call(edge.callee, args[len(args) - len(edge.args) :])
             if edge.kind == "call":
                 result = returned
         return result
+
+    def _computed(self, node: n.Node, args: list[Shape]) -> Shape:
+        """Return the value of a member or a builtin, whose subject comes first."""
+        name = node.name if isinstance(node, n.Call | n.Method) else ""
+        operands = zip(args, children(node), strict=False)
+        tests = [arg for arg, code in operands if isinstance(code, n.Lambda)]
+        match node:
+            case n.Field(_, name) | n.Method(_, n.INDEX, (n.Str(name),)):
+                return args[0].member(f".{name}")
+            case n.Method(_, n.INDEX, (n.Int(position),)):
+                return args[0].member(f"[{position}]")
+            case n.Call("filter_by" | "count_by", (_, n.Str(column), _, *_)):
+                tests = [merged(_item_of(args[0]).member(f".{column}"), args[-1], operator="==")]
+                args = [args[0], *tests]
+        if not (args and args[0].listings):
+            return Shape(merged(*args).atom) if _picks_one(name) else merged(*args, operator=name)
+        stage = s.atoms_in(*(arg.when(True) for arg in args[1:]))
+        selected = all_of(*(test.when(name != "all") for test in tests))
+        listings = tuple(self.staged(listing, stage, selected) for listing in args[0].listings)
+        result = merged(args[0]._replace(listings=listings), *args[1:])
+        return Shape(result.atom) if _picks_one(name) else result
 
     def _lambda(self, node: n.Lambda, items: Shape) -> Shape:
         outer, start = self._frames[-1], len(self.known)
@@ -196,17 +226,22 @@ class ShapeReader:
             case n.Let(name, value):
                 frame.variables[name] = self._value(value)
             case n.Assign(name, _, value):
+                self.affect()
                 tested = Shape(s.joined(s.atoms_in(*self.known[frame.start :])))
                 old = frame.variables.get(name, Shape())
                 frame.variables[name] = merged(old, self._value(value), tested)
             case n.Return(value):
                 result = self._value(value)
+                if any(isinstance(loop, n.For) for loop, _ in self.loops[frame.first_loop :]):
+                    self.affect()
                 frame.returns.append((all_of(*self.known[frame.start :]), result))
                 self.known.append(NEVER)
             case n.Break() | n.Continue():
                 self.known.append(NEVER)
             case n.Require(test) | n.Ensure(test):
-                self.known.append(self._value(test).when(True))
+                shape = self._value(test)
+                self.affect(shape.when(False))
+                self.known.append(shape.when(True))
             case n.While(test, body):
                 self._under(self._value(test).when(True), body)
             case n.For():
@@ -241,6 +276,10 @@ class ShapeReader:
         return reached, result
 
 
+def _picks_one(builtin: str) -> bool:
+    return builtin in BUILTINS and BUILTINS[builtin].items is Items.ONE
+
+
 def _both(left: Shape, right: Shape) -> Shape:
     cases = left.when(False) | right.when(False), all_of(left.when(True), right.when(True))
     return merged(left, right)._replace(cases=cases)
@@ -260,22 +299,3 @@ def _pattern_test(subject: Shape, parts: list[n.Node]) -> Shape:
     names = [part.name for part in parts if isinstance(part, n.VariantPattern)]
     names += (part.value for part in parts if isinstance(part, n.Str))
     return merged(subject, *map(s.of_constant, names), operator="==")
-
-
-def _computed(node: n.Node, args: list[Shape]) -> Shape:
-    """Return the value of a member or a builtin, whose subject comes first."""
-    match node:
-        case n.Field(_, name) | n.Method(_, n.INDEX, (n.Str(name),)):
-            return args[0].member(f".{name}")
-        case n.Method(_, n.INDEX, (n.Int(position),)):
-            return args[0].member(f"[{position}]")
-        case n.Call(name) if name in BUILTINS and BUILTINS[name].items is Items.ONE:
-            return Shape(merged(*args).atom)
-        case n.Call("filter_by", (_, n.Str(name), *_)):
-            column = _item_of(args[0]).member(f".{name}")
-            args = [args[0], merged(column, args[-1], operator="==")]
-    if not (args and args[0].listings):
-        return merged(*args, operator=node.name if isinstance(node, n.Call | n.Method) else "")
-    stage = s.atoms_in(*(arg.when(True) for arg in args[1:]))
-    listings = (listing._replace(stages=listing.stages | stage) for listing in args[0].listings)
-    return merged(args[0]._replace(listings=tuple(listings)), *args[1:])

@@ -13,13 +13,16 @@ from somac.manifest import Manifest
 from tests.support.policy_verdicts import policy_verdicts
 
 BUDGET = SearchBudget(0.15)
+ALSO_VERIFIED = {"W123", "W129", "W134", "W257"}
+"""The errors for the plain forms of faults that the verifier must find by itself too."""
 
 
 def loaded(path: Path) -> tuple[Program, Manifest]:
     unit = read(str(path))
     assert unit is not None
     found = check(unit.program, unit.manifest)
-    assert not [one.message for one in found if one.severity is Severity.ERROR]
+    errors = (one for one in found if one.severity is Severity.ERROR)
+    assert not [error.message for error in errors if error.code not in ALSO_VERIFIED]
     return unit.program, unit.manifest
 
 

@@ -20,7 +20,8 @@ cell A [user] {
         notes: Map<Int, Note> [persistent]
         hooks: Map<Int, Hook> [persistent]
     }
-    policy "notes" for n in notes { n.published || is_member(n.org, caller.user) }
+    policy "notes" [read] for n in notes { n.published || is_member(n.org, caller.user) }
+    policy "members write notes" [write] for n in notes { is_member(n.org, caller.user) }
     on is_member(org: Int, user: String) -> Bool { members.has((org, user)) }
     on is_admin(org: Int, user: String) -> Bool { members[(org, user)]?.role == Admin }
     on may_see(h: Hook, user: String) -> Bool {

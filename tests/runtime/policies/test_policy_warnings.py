@@ -1,4 +1,4 @@
-"""What `check` reports about open slots, cascades, claims and audiences, and how it fixes that."""
+"""What `check` reports about open slots, cascades, claims and audiences."""
 
 import re
 
@@ -6,7 +6,6 @@ import pytest
 
 from somac.check.storage.shard_routing import routings
 from somac.formatter import format_text
-from somac.frontend.text_edits import apply_edits
 from tests.runtime.policies.policy_diagnostics import OWN, loaded, reported
 
 
@@ -41,7 +40,7 @@ def cascade(policy):
         cascade(" [delete«, except_cascade»] for n in notes { false }"),
         cascade('« [except_cascade]» for n in notes { contains(caller.roles, "admin") }'),
         cascade(" for n in notes { n.owner == caller.user }"),
-        cascade(' for n in notes { n.owner == "" || docs[n.doc]?.owner == caller.user }'),
+        cascade(' [write] for n in notes { n.owner == "" || docs[n.doc]?.owner == caller.user }'),
         route('publish("e", name)« [public]»'),
         route('publish("e", docs[id]?.owner)« [row docs[id]]»'),
         route('publish("e", [docs[id], usage[name]])« [row docs[id], row usage[name]]»'),
@@ -58,9 +57,13 @@ def cascade(policy):
         route("later _mail(name)") + "on _mail(to: String) [outside] { print(to) }",
     ],
 )
-def test_the_fixes_add_the_marked_text_and_leave_no_warning(text):
+def test_only_the_author_can_add_the_marked_grant(text):
     before, after = (program(re.sub("«(.*?)»", marked, text)) for marked in ("", r"\1"))
-    assert apply_edits(before, [edit for item in reported(before) for edit in item.edits]) == after
+    errors = reported(before)
+    assert bool(errors) == (before != after)
+    assert not any(error.edits for error in errors)
+    for grant in re.findall("«(.*?)»", text):
+        assert any(grant.strip(", ").strip("[]") in error.fix for error in errors)
     assert reported(format_text(after).text) == []
 
 
@@ -72,7 +75,8 @@ def test_the_fixes_add_the_marked_text_and_leave_no_warning(text):
     ],
 )
 def test_no_fix_shows_other_rows_to_the_readers_of_one(text):
-    assert [(item.code, item.edits) for item in reported(program(text))] == [("W257", ())]
+    (error,) = reported(program(text))
+    assert (error.code, "row slot[key]" in error.fix) == ("W257", True)
 
 
 @pytest.mark.parametrize(

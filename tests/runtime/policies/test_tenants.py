@@ -25,12 +25,13 @@ cell type Member { role: String, active: Bool }
 cell type Note { id: Int, org: Int, code: String, parent: Int? }
 cell type Link { note: Int }
 cell type Pin { org: Int, link: Link?, code: String?, payer: Int? }
-cell A {
+cell A [public] {
     SCALE()
     memory {
         orgs: Map<Int, String> [persistent]
         members: Map<(Int, String), Member> [persistent, tenant(_key[0])]
-        notes: Map<Int, Note> [persistent, tenant(org), unique(code), references(parent -> notes)]
+        notes: Map<Int, Note> [persistent, tenant(org), unique(code, global),
+            references(parent -> notes)]
         pins: Map<Int, Pin> [
             persistent, tenant(org), references(link.note -> notes, cascade),
             references(code -> notes.code), references(payer -> orgs),
@@ -59,7 +60,7 @@ cell A {
         notes.set(new_id, { id: new_id, org, code: "c{id}" })
     }
     on page(org: Int) { notes.values |> filter(n => n.org == org) |> take(5) |> map(n => n.id) }
-    on everything() { notes.values |> take(5) |> map(n => n.id) }
+    on everything() [scan] { notes.values |> take(5) |> map(n => n.id) }
 }
 """
 ANN = Identity("ann", claims={"org": 1, "role": "admin"})
@@ -76,7 +77,7 @@ def checkable(role=BY_MEMBERSHIP):
 
 
 def without_tenant(text):
-    return re.sub(r", tenant\(.*?\)|\n +(tenant|policy) .*", "", text)
+    return re.sub(r", tenant\(.*?\)|, global|\n +(tenant|policy) .*", "", text)
 
 
 async def call(version, caller, name, *args):
@@ -255,7 +256,6 @@ def test_a_mistake_is_reported_once_and_without_generated_names(old, new, messag
     [
         ("Map<Int, Pin> [persistent]", "W127", "tenant(org)"),
         ("Map<Int, Int> [persistent, references(_key -> orgs)]", "W127", "tenant(_key)"),
-        ("Map<Int, Pin> [persistent, no_tenant]", "W123", "public"),
     ],
 )
 def test_a_slot_that_omits_its_tenant_field_gets_a_fix(slot, code, fixed):
@@ -267,9 +267,10 @@ def test_a_slot_that_omits_its_tenant_field_gets_a_fix(slot, code, fixed):
 
 def test_a_cascade_from_outside_the_tenant_can_be_accepted():
     text = checkable().replace("tenant(org), unique", "no_tenant, public, unique")
-    [warning] = reported(text)
-    assert warning.code == "W124"
-    assert reported(apply_edits(text, warning.edits)) == []
+    [error] = reported(text)
+    assert (error.code, error.edits) == ("W124", ())
+    end = error.span.end - 1
+    assert reported(f"{text[:end]}, except_cascade{text[end:]}") == []
 
 
 def test_tenant_stays_a_name_and_protects_nothing_without_a_declaration():

@@ -126,7 +126,6 @@ RELYING = {
     "mass_assignment": "notes.set(id, { ...owned(req.user, id), owner: name })",
     "delete": "notes.delete(id)\n 0",
     "caught": "let result = try { plans.set(name, 2) }\n 0",
-    "copy": 'totals.set("notes", notes.len)',
     "status": "get_status(id)",
     "targets": "valid_transitions(id)",
     "transition": 'transition(id, "done")',
@@ -237,9 +236,9 @@ def test_a_fallback_has_no_proof_but_fails_nothing(verify):
     assert "rows of `notes` switch off no check" not in str(report)
 
 
-def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -> None:
+def test_a_query_that_passes_because_it_sees_only_own_rows_fails(tmp_path: Path) -> None:
     [finding] = findings(write(tmp_path, {"it": f'require notes.len < 1 else 409 "full"\n {ACT}'}))
-    assert finding.startswith("warning: `try_it` succeeds for user")
+    assert finding.startswith("fail: `try_it` succeeds for user")
 
 
 @pytest.mark.parametrize("mark", ["", "[proved]"])
