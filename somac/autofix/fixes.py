@@ -17,7 +17,7 @@ from ..frontend.program import Program, handlers_of, sections
 from ..frontend.syntax.lexer import ScanResult, Token, scan
 from ..frontend.syntax.printer import params_text
 from ..frontend.text_edits import Edit
-from ..resolve.annotations.slot_properties import PropertyTable, property_table
+from ..resolve.annotations.slot_properties import excludes
 
 
 class Fix(Frozen):
@@ -32,12 +32,11 @@ class Fix(Frozen):
 def find_fixes(program: Program) -> tuple[Fix, ...]:
     """Return all fixes for the program's main file: misspelt types first, then cell by cell."""
     scanned = scan(program.source.text)
-    table = property_table(program)
     found = list(_misspelt_types(program))
     for cell in program.all_cells:
         if cell.kind == "cell" and cell.span.source is program.source:
             found.extend(_duplicate_signals(cell, scanned))
-            found.extend(_contradictions(cell, table, scanned))
+            found.extend(_contradictions(cell, scanned))
             found.extend(_missing_handlers(cell))
     return tuple(found)
 
@@ -104,10 +103,10 @@ def _without_line(text: str, start: int, end: int) -> Edit:
 # --- Conflicting slot properties ------------------------------------------------------------------
 
 
-def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> Iterator[Fix]:
+def _contradictions(cell: n.Cell, scanned: ScanResult) -> Iterator[Fix]:
     for memory in sections(cell, n.Memory):
         for slot in memory.slots:
-            dropped = _to_drop(slot, table)
+            dropped = _to_drop(slot)
             remaining = next((p for p in slot.properties if all(p is not d for d in dropped)), None)
             for prop in dropped:
                 leading = remaining is not None and prop.span.start < remaining.span.start
@@ -119,12 +118,12 @@ def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> 
                 )
 
 
-def _to_drop(slot: n.Slot, table: PropertyTable) -> list[n.Property]:
+def _to_drop(slot: n.Slot) -> list[n.Property]:
     """Return an `ephemeral` that contradicts another property.
 
     Of other pairs, either may be the one that protects the data, so the author has to choose.
     """
-    is_contradicted = any(table.excludes("ephemeral", prop.name) for prop in slot.properties)
+    is_contradicted = any(excludes("ephemeral", prop.name) for prop in slot.properties)
     return [prop for prop in slot.properties if prop.name == "ephemeral" and is_contradicted]
 
 

@@ -1,4 +1,4 @@
-"""State shared by the passes: the program, manifest, property table and cached traversals."""
+"""State shared by the passes: the program, manifest and cached traversals."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from ..frontend.ast_walk import children
 from ..frontend.diagnostics import Diagnostic, Severity, severity_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
-from ..resolve.annotations.slot_properties import PropertyTable, property_table
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import calls
 from ..resolve.code.effects import ProgramEffects, effects_of
@@ -62,10 +61,6 @@ class CheckContext(Frozen):
     @cached_property
     def _written_builtins(self) -> dict[int, list[n.Call]]:
         return {}
-
-    @cached_property
-    def properties(self) -> PropertyTable:
-        return property_table(self.program)
 
     @cached_property
     def handler_names(self) -> frozenset[str]:

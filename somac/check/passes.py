@@ -73,7 +73,7 @@ CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
 def check_properties(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the properties of each slot."""
-    yield from check_slots(cell, context.properties)
+    yield from check_slots(cell)
     yield from check_key_components(cell, context.program)
 
 

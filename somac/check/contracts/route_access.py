@@ -20,6 +20,7 @@ from ...resolve.annotations.access_control import (
 from ...resolve.annotations.routes import is_server_hook
 from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import job_calls
+from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose, error
 from .user_names import names_user
 
@@ -42,6 +43,7 @@ def _states_access(context: CheckContext, body: Body) -> bool:
     assert body.handler is not None
     return (
         PUBLIC in body.handler.annotations
+        or not is_served(context.program, body.handler)
         or enforced_access(context.program, body.handler) is not None
         or is_server_hook(context.program, body.handler)
     )

@@ -20,7 +20,7 @@ from ..context import CheckContext, diagnose
 
 
 def check_compensation(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
-    """Advise on the `undo` blocks of a workflow."""
+    """Report the `undo` blocks of a workflow."""
     bodies = [x for x in context.bodies if x.cell.name == flow.cell and x.name in flow.names]
     undos = [node for node in walk(flow.node) if isinstance(node, n.Undo)]
     yield from _uncovered_outcomes(context, flow, undos)
@@ -34,7 +34,7 @@ def check_compensation(context: CheckContext, flow: LoweredWorkflow) -> Iterator
 def _uncovered_outcomes(
     context: CheckContext, flow: LoweredWorkflow, undos: list[n.Undo]
 ) -> Iterator[Diagnostic]:
-    """Advise on external calls whose compensation needs a result that may be lost."""
+    """Report external calls whose compensation needs a result that may be lost."""
     undone = free_names(undos)
     outside = {body.name for body in context.bodies if is_outside(body)}
     for step, spec in zip(steps_in(flow.node), flow.spec.steps, strict=True):
@@ -76,7 +76,7 @@ def _undone_twice(context: CheckContext, bodies: list[Body], undo: n.Undo) -> It
 
 
 def _failures_above_undo(block: n.Block, undos: list[n.Undo]) -> Iterator[Diagnostic]:
-    """Advise on what may fail between a call and the `undo` or assignment that records it."""
+    """Report what may fail between a call and the `undo` or assignment that records it."""
     undone, step, failure = free_names(undos), None, None
     own: Code = block.statements
     for statement in own:

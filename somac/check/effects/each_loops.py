@@ -37,7 +37,7 @@ def check_steps(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _stale_items(program: Program) -> Iterator[Diagnostic]:
-    """Warn about loops that change a slot on the basis of rows that steps cannot read again."""
+    """Report loops that change a slot on the basis of rows that steps cannot read again."""
     resolution = resolve(program)
     bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
     graph = call_graph(program) if bodies else None

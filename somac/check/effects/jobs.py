@@ -64,7 +64,7 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
 
 
 def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on jobs that are valid but may not behave as intended."""
+    """Report jobs that are valid but may not behave as intended."""
     stored = [call for call in job_calls(context.program) if not call.cancels]
     for call in {id(call.callee.root): call for call in stored if call.callee}.values():
         yield from _missing_callback(call)
@@ -299,7 +299,7 @@ def _timeouts(job: Body, effects: ProgramEffects) -> Iterator[tuple[int, str]]:
 
 
 def advise_progress(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on each cell that follows its streams but never publishes to them."""
+    """Report each cell that follows its streams but never publishes to them."""
     for cell in context.program.all_cells:
         found = dict(stream_calls(context.resolution, cell))
         if found.keys() == {"sse_progress"} and not _may_have_generator(cell):

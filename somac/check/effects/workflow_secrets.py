@@ -1,4 +1,4 @@
-"""Warnings about the secrets of workflows that the compiler cannot encrypt by itself."""
+"""Reports the secrets of workflows that the compiler cannot encrypt by itself."""
 
 from __future__ import annotations
 

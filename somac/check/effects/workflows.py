@@ -11,7 +11,7 @@ from somart.core.model.workflow_spec import digest_of_calls, in_steps, is_genera
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program, sections
 from ...resolve.code.bodies import Body
 from ...resolve.code.effects import effects_of
@@ -46,7 +46,7 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _outdated_acceptance(flow: LoweredWorkflow) -> Iterator[Diagnostic]:
-    """Warn of an `accepts` that has lapsed, since the oldest runs would be refused again."""
+    """Report an `accepts` that has lapsed, since the oldest runs would be refused again."""
     for prop in flow.node.properties:
         if prop.name == "accepts" and not flow.spec.accepts_edit:
             message = f"the calls or `undo` blocks of '{flow.node.name}' have changed since this"
@@ -89,16 +89,20 @@ def _cancelled_starts(program: Program) -> Iterator[Diagnostic]:
 
 
 def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iterator[Diagnostic]:
-    """Yield diagnostics without generated names, and no advice on generated code."""
+    """Yield diagnostics without generated names.
+
+    The rules for what an author may have meant do not apply to generated code.
+    """
     generated = program.generated_spans
 
     def worded(text: str) -> str:
         return _JOB_PARAMETER.sub(r"'\1'", in_steps(text))
 
     for diagnostic in diagnostics:
+        is_invalid = diagnostic.code.startswith("E") or diagnostic.kind == "type"
         if not generated:
             yield diagnostic
-        elif diagnostic.severity is Severity.ERROR or diagnostic.span not in generated:
+        elif is_invalid or diagnostic.span not in generated:
             yield replace(
                 diagnostic,
                 message=worded(diagnostic.message),

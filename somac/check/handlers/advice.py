@@ -27,7 +27,7 @@ _STRICT = frozenset(["<", ">", "<=", ">=", "+", "-", "*", "/", "%"])
 
 
 def advise(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the advice about cells, then the advice about each body in order."""
+    """Yield the findings about cells, then those about each body in order."""
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
         yield from _handlers(context, cell)
@@ -115,7 +115,7 @@ def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diag
 
 
 def check_start_hooks(context: CheckContext) -> Iterator[Diagnostic]:
-    """Warn of each `on init()` outside the served cell that nothing calls."""
+    """Report each `on init()` outside the served cell that nothing calls."""
     program = context.program
     served = served_cell(program)
     hooks = [(cell, handlers_of(cell).get("init")) for cell in program.live if cell is not served]

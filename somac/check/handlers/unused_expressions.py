@@ -1,4 +1,4 @@
-"""Advice on foreign syntax that parses as Soma: `xs[0, 1]` is two statements, `"%d" % n` fails."""
+"""Foreign syntax that parses as Soma: `xs[0, 1]` is two statements, `"%d" % n` fails."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SWIFT_INTERPOLATION = re.compile(r"(?<!\\)\\\([\w.]+\)")
 
 
 def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on attempted indexing, and on operators and calls used as in other languages."""
+    """Report attempted indexing, and on operators and calls used as in other languages."""
     builtin = "range" not in context.handler_names
     for body in context.bodies:
         takes_lists = not body.native
@@ -57,7 +57,7 @@ def _touches(before: n.Stmt, after: n.Stmt) -> bool:
 
 
 def _default(node: n.Binary) -> Iterator[Diagnostic]:
-    """Advise on `name || "nobody"`, which is always `true`."""
+    """Report `name || "nobody"`, which is always `true`."""
     sure = isinstance(node.left, n.Name | n.Field | n.Method | n.Call | n.Binary)
     if isinstance(node.left, n.Binary) and node.left.op not in ("||", "+"):
         sure = node.left.op == "&&" and _is_string(node.left.right)  # Lua: `c and "a" or "b"`
@@ -73,7 +73,7 @@ def _indexing(node: n.Node) -> Iterator[Diagnostic]:
 
 
 def _single_argument_calls(node: n.Call, takes_lists: bool) -> Iterator[Diagnostic]:
-    """Advise on calls with other languages' arguments: `range(3)`, `max(xs)`, `list(m.keys())`."""
+    """Report calls with other languages' arguments: `range(3)`, `max(xs)`, `list(m.keys())`."""
     if len(node.args) != 1:
         return
     inner = node.args[0]
@@ -87,7 +87,7 @@ def _single_argument_calls(node: n.Call, takes_lists: bool) -> Iterator[Diagnost
 
 
 def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:
-    """Advise on `%` and `*` applied to a string or List, which always fails."""
+    """Report `%` and `*` applied to a string or List, which always fails."""
     if node.op == "%" and _is_string(node.left):
         yield foreign_idiom(node, "cannot apply `%` to a String", hints()["interpolation"])
     elif node.op == "*" and (_is_string(node.left) or _is_string(node.right)):
@@ -97,7 +97,7 @@ def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:
 
 
 def foreign_idiom(node: n.Node, message: str, hint: Hint) -> Diagnostic:
-    """Return advice on code that is valid Soma, but means something else in other languages."""
+    """Return the error for code that is valid Soma, but means something else in other languages."""
     return hint.added_to(diagnose("A342", message, node, ""))
 
 

@@ -1,4 +1,4 @@
-"""Warns of handwritten controls with which `bind_form` can keep the wrong stored value.
+"""Reports handwritten controls with which `bind_form` can keep the wrong stored value.
 
 <input name="pages[{number}][caption]">       lacks the version by which a stale page is noticed
 <input name="rights[edit]" type="checkbox">   sends nothing if unticked, so the Map is kept

@@ -1,4 +1,4 @@
-"""Warns of a form whose value replaces the files or secrets of a stored row with nothing.
+"""Reports a form whose value replaces the files or secrets of a stored row with nothing.
 
     on save(id: Int, form: Form<Member>) [POST "/{id}"] { members.set(id, form.value ?? …) }
 

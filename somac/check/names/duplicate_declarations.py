@@ -38,10 +38,7 @@ def check_structure(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]
 
 
 def duplicate_handlers(program: Program) -> tuple[Diagnostic, ...]:
-    """Return advice for handlers defined twice in one cell. The last definition wins.
-
-    Every command prints this advice.
-    """
+    """Return the errors for handlers defined twice in one cell. The last definition wins."""
     found = []
     for cell in program.all_cells:
         counts: dict[str, int] = {}

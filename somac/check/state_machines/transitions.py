@@ -135,7 +135,7 @@ def _check_guard(context: CheckContext, machine: n.Machine, guard: Body) -> Iter
 
 
 def check_state_comparisons(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on strings that are compared with a state but are not the name of one."""
+    """Report strings that are compared with a state but are not the name of one."""
     for body in context.bodies:
         owner, nodes = context.resolution.machine_cell(body.cell), context.resolution.nodes(body)
         if owner is None or not any(map(_is_state, nodes)):

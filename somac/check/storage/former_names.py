@@ -50,7 +50,7 @@ def former_name_errors(program: Program) -> Iterator[Diagnostic]:
 
 
 def _unevaluated_constant(param: n.Param, program: Program) -> Iterator[Diagnostic]:
-    """Warn of a default without a value. It is no error, as calls that pass the argument work."""
+    """Report a default without a value."""
     if param.default is None or isinstance(param.default, n.Unit | n.Bool | n.Int):
         return
     if has_named_default(param) and (problem := _evaluation_problem(param, program)):

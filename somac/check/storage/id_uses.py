@@ -35,7 +35,7 @@ class _Call(NamedTuple):
 
 
 def check_id_uses(context: CheckContext) -> Iterator[Diagnostic]:
-    """Warn about orders by ids that do not follow time, and about fields that are too narrow."""
+    """Report orders by ids that do not follow time, and about fields that are too narrow."""
     writes = id_writes(context.program)
     for write in writes:
         yield from _narrow_fields(context, write)

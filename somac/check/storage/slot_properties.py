@@ -14,10 +14,10 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, sections
 from ...resolve.annotations.slot_properties import (
-    ADDED,
     INDEXED,
+    PROPERTIES,
     UNIQUE,
-    PropertyTable,
+    excludes,
 )
 
 EVICTION = ("lru", "lfu", "fifo", "random")
@@ -25,27 +25,27 @@ TIMES = ("ttl", "retain", "expire_existing")
 COUNTS = ("capacity", "max_key_bytes", "max_value_bytes", "max_element_bytes", "max_instances")
 
 
-def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
+def check_slots(cell: n.Cell) -> Iterator[Diagnostic]:
     """Check the properties of each slot of `cell`."""
     for memory in sections(cell, n.Memory):
         for slot in memory.slots:
-            yield from _unknown(slot, table)
-            yield from _contradictions(slot, table)
-            yield from _implications(slot, table)
-            yield from _requirements(slot, table)
+            yield from _unknown(slot)
+            yield from _contradictions(slot)
+            yield from _implications(slot)
+            yield from _requirements(slot)
             yield from _lifetimes(slot)
 
 
-def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
+def _unknown(slot: n.Slot) -> Iterator[Diagnostic]:
     for prop in slot.properties:
-        if prop.name in table.by_name:
+        if prop.name in PROPERTIES:
             if problem := wrong_value(prop, slot.name):
                 yield problem
         elif prop.name == n.TENANT:  # with a declaration, loading has taken it out
             message = f"`tenant` does not protect '{slot.name}': the program declares no tenant"
             fix = "write `tenant org in orgs { … }` in the cell whose slot holds the tenants"
             yield Diagnostic("W101", Severity.ERROR, message, prop.span, fix=fix)
-        elif near := misspelt(prop.name, table.by_name.keys() - {info.name for info in ADDED}):
+        elif near := misspelt(prop.name, PROPERTIES):
             yield misspelt_property(prop.name, near, f"'{slot.name}'", prop)
         else:
             yield Diagnostic(
@@ -76,11 +76,11 @@ def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnos
     ).about(word, near)
 
 
-def _contradictions(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
+def _contradictions(slot: n.Slot) -> Iterator[Diagnostic]:
     props = slot.properties
     for i, first in enumerate(props):
         for second in props[i + 1 :]:
-            if table.excludes(first.name, second.name):
+            if excludes(first.name, second.name):
                 dropped = "ephemeral" if "ephemeral" in (first.name, second.name) else second.name
                 yield Diagnostic(
                     "E101",
@@ -93,16 +93,16 @@ def _contradictions(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
                 )
 
 
-def _implications(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
+def _implications(slot: n.Slot) -> Iterator[Diagnostic]:
     written = [p.name for p in slot.properties]
     for prop in slot.properties:
-        info = table.by_name.get(prop.name)
+        info = PROPERTIES.get(prop.name)
         if not info:
             continue
         for implied in info.implies:
             if implied in written:
                 continue
-            if any(table.excludes(implied, other) for other in written):
+            if any(excludes(implied, other) for other in written):
                 yield _invalid(
                     "E102",
                     slot,
@@ -122,10 +122,10 @@ def _implications(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
                 )
 
 
-def _requirements(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
+def _requirements(slot: n.Slot) -> Iterator[Diagnostic]:
     written = {p.name for p in slot.properties}
     for prop in slot.properties:
-        info = table.by_name.get(prop.name)
+        info = PROPERTIES.get(prop.name)
         if not info:
             continue
         for required in info.requires:

@@ -31,7 +31,7 @@ _SORTS = builtins_marked("sorts")
 
 
 def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield a warning for each restriction that a streamed file can meet."""
+    """Report each restriction that a streamed file can meet."""
     program = context.program
     if not streams_files(program):
         return

@@ -11,7 +11,7 @@ from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
 from ...resolve.web.error_messages import searched_messages
 from ..context import CheckContext
-from .findings import insert, trap
+from .findings import trap
 from .propagation import origins
 from .statements import discarded
 
@@ -56,8 +56,8 @@ def _error_status(context: CheckContext, body: Body, value: n.Node) -> int | Non
     return next((one.value for one in literals if type(one) is n.Int and one.value >= 400), None)
 
 
-def _unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, bool]]:
-    """Yield the expressions whose value nothing looks at, and whether it is dropped at once."""
+def _unexamined(context: CheckContext, body: Body) -> Iterator[n.Node]:
+    """Yield the expressions whose value nothing looks at."""
     nodes, scopes = context.resolution.nodes(body), context.resolution.scopes(body)
     dropped = {id(value) for value in discarded(body, nodes)}
     # These uses put a value into a result without looking at it.
@@ -72,22 +72,21 @@ def _unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, boo
         if all(id(use) in wrapped for use in uses):
             wrapped.add(id(let.value))
     unused = dropped | wrapped
-    yield from ((node, id(node) in dropped) for node in nodes if id(node) in unused)
+    yield from (node for node in nodes if id(node) in unused)
 
 
 def _discarded(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    for node, is_dropped in _unexamined(context, body):
+    for node in _unexamined(context, body):
         call = node.value if isinstance(node, n.Propagate) else node  # `?` ignores a response
         callee = context.resolution.callee(body, call)
         if not (callee and (responses := _responses(context, body, call))):
             continue
         message = f"'{callee.name}' may return a response, which is not sent from here"
         fix = "return it, or discard it with `let _ = …`"
-        edits = [insert(node.span.start, "let _ = ")] if is_dropped else []
+        edits = []
         status = _error_status(context, body, call)
         if status and context.effects.summary(callee) & Effect.WRITE_DATA:
             fix = f"return it; `fail({status}, …)` in '{callee.name}' would also undo its writes"
-            edits = []
         elif status:
             fix = f"write `fail({status}, …)` in '{callee.name}', which stops its callers too"
             edits = _as_failures(responses, node)

@@ -17,7 +17,7 @@ from ..context import CheckContext, diagnose
 
 
 def check_computed_names(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield a warning for each computed name that has an unknown field among its choices."""
+    """Report each computed name that has an unknown field among its choices."""
     computed_names = context.types.facts.computed_names
     if not computed_names:
         return
@@ -36,7 +36,7 @@ def check_computed_names(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def without_listed_names(context: CheckContext, lost: list[Trap]) -> list[Trap]:
-    """Drop the warning that a name is unchecked where the program limits it to a few choices."""
+    """Drop the error that a name is unchecked where the program limits it to a few choices."""
     unchecked = {id(trap.node) for trap in lost if trap.is_unchecked_name}
     if not unchecked:
         return lost

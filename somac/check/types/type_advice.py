@@ -1,4 +1,4 @@
-"""Advice A342 and A372, based on inferred types: operations that only work in other languages."""
+"""A342 and A372, based on inferred types: operations that only work in other languages."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _SIZED = ("String", "List", *MAPS)
 
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
+    """Report code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
     kinds = context.types
     for body in context.bodies:
         if body.native:
@@ -81,7 +81,7 @@ def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
 
 
 def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
-    """Advise on truthiness tests such as `!user` and `!!name`."""
+    """Report truthiness tests such as `!user` and `!!name`."""
     value, sign = node.operand, "=="
     if isinstance(value, n.Unary) and value.op == "!":
         value, sign = value.operand, "!="
@@ -128,7 +128,7 @@ def _discarded_value(
 
 
 def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    """Advise on a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
+    """Report a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
     if not (isinstance(value, n.Call) and has_trait(value.name, "updates") and value.args):
         return
     resolution, changed = context.resolution, value.args[0]
@@ -144,7 +144,7 @@ def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator
 
 
 def _check_iteration(loop: n.For, context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on `for k in m { m.get(k) }` and `for letter in word { … }`."""
+    """Report `for k in m { m.get(k) }` and `for letter in word { … }`."""
     whole, kinds = _source_text(loop.iterable), context.types
     tested = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
     if kinds.of(loop.iterable).kind in MAPS and any(

@@ -19,7 +19,7 @@ from ...typecheck.rules.members import POSITIONAL_INDEX
 from ..context import CheckContext, diagnose
 
 _FOREIGN_SYNTAX = ("A340", "A342")
-"""Advice that explains a type error as a habit from another language, and knows the edit."""
+"""The codes that explain a type error as a habit from another language, and know the edit."""
 
 
 def with_type_errors(

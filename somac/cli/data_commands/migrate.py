@@ -86,8 +86,9 @@ def compare_sources(
     from ..pipeline.compile_pipeline import read, runnable
     from ..pipeline.program_store import ProgramStore
 
-    before = runnable(read(old, store=ProgramStore(new)))
-    after = before if old == new else runnable(read(new))
+    # The old version is not checked: a newer compiler may reject what is already deployed.
+    before = read(old, store=ProgramStore(new))
+    after = runnable(before if old == new else read(new))
     if before is None or after is None:
         return None
     return compare_units(before, after, is_rollback, is_unmerged)

@@ -68,8 +68,6 @@ def _check(unit: CompilationUnit, form: Form, require_rolling: bool) -> int:
     if problems or runnable(unit) is None:
         return 1
     with _earlier_version(unit) as old:
-        if old is not unit and runnable(old) is None:
-            return 1
         report = compare_units(old, unit)
     if NOTHING_COMPARED not in report.findings:
         return conclude(report, form, True, require_rolling)

@@ -16,7 +16,6 @@ from ...check.contracts.policies import check_policies
 from ...check.effects.workflow_secrets import check_workflow_secrets
 from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
-from ...check.storage.query_costs import check_queries
 from ...check.traps.deprecations import check_deprecations
 from ...check.traps.passes import find_traps
 from ...check.traps.propagation import check_propagation
@@ -68,7 +67,6 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_policies(context),
         *check_visibility(context),
         *check_responses(context),
-        *check_queries(context),
         *check_workflow_secrets(context),
         *check_time_units(context),
         *fixable_traps(context),

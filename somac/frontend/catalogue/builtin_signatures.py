@@ -12,8 +12,8 @@ does not show them:
 * `maybe String` also accepts an optional or a union, provided that the value can be a String.
 * `Int [Decimal]` does the same only for a union with Decimal.
 * `as String` accepts every value, which the builtin converts or ignores. One of another type gets
-  the warning A502. Only a lambda is never taken for a `FieldName`.
-* A value that fails one of these three is only a warning, since released versions accept it.
+  the error A502. Only a lambda is never taken for a `FieldName`.
+* A value that fails one of these three is A501, and not a type mismatch.
 * A signature after `also` is accepted too.
 """
 

@@ -13,7 +13,7 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, per_program
-from .slot_properties import PUBLIC, REFERENCE, UNIQUE, implied_properties, property_table
+from .slot_properties import PUBLIC, REFERENCE, UNIQUE, implied_properties
 
 _NEVER_REJECT = frozenset(
     {"persistent", "ephemeral", "consistent", "local", PUBLIC, "private", "encrypted", "ttl"}
@@ -95,11 +95,10 @@ def written_annotations(slot: n.Slot | n.Drop | n.Workflow) -> SlotAnnotations:
 
 @per_program
 def _resolver(program: Program) -> Callable[[tuple[n.Property, ...]], SlotAnnotations]:
-    table = property_table(program)
 
     @cache
     def resolved(properties: tuple[n.Property, ...]) -> SlotAnnotations:
-        return _record(properties, implied_properties([prop.name for prop in properties], table))
+        return _record(properties, implied_properties([prop.name for prop in properties]))
 
     return resolved
 

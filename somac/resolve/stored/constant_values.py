@@ -67,7 +67,7 @@ def param_default(param: n.Param, program: Program) -> Value:
         param = replace(param, default=replace(default, parts=(default.value,)))
     try:
         return default_of(param, program)
-    except NotConstant:  # released programs run with such a default, and `check` warns of it
+    except NotConstant:  # `check` reports such a default
         return default.value if isinstance(default, n.Str) else None
 
 

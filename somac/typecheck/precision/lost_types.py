@@ -4,7 +4,7 @@
 
 A body that loses a type is checked again with exact types: those of `exact_rules.py`, those of
 each call of a stored lambda, and for a generic handler those of each call's arguments. Where the
-generated code would then be another, the program gets a warning and keeps its meaning.
+generated code would then be another, the program gets an error.
 
 A second search follows values and lambdas through declarations such as `Any` and `List<Map>`. It is
 separate because code with those may read fields that only some of its values have. It is
@@ -81,7 +81,7 @@ class _Effect(Frozen):
 
 
 def lost_types(program: Program) -> list[Trap]:
-    """Return a warning for each operation whose result depends on a type that was lost."""
+    """Return a finding for each operation whose result depends on a type that was lost."""
     types = infer(program.sequential or program)  # a type that is lost stays lost across a step
     if types.mismatches:
         return []

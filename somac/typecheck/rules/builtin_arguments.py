@@ -82,7 +82,7 @@ def check_arguments(
         if not _was_accepted(parameter, _given_type(context, argument)):
             _reject(context, parameter, argument, label, remedy)
             return False
-        _warn(context, parameter, argument, label, remedy)
+        _report_unusable(context, parameter, argument, label, remedy)
     return True
 
 
@@ -282,9 +282,8 @@ def _check_items(context: BodyContext, parameter: Parameter, argument: n.Expr, l
     fix = "convert the items with `map`"
     if PLAIN_STRING in accepted:
         fix += ", as in `map(x => to_string(x))`"
-    # An empty List works, so released programs may pass one.
     message += ", which fails unless it is empty"
-    _warn_of_failure(context, argument, given, message, _Remedy(fix))
+    _report_failure(context, argument, given, message, _Remedy(fix))
 
 
 def _reject(
@@ -295,18 +294,18 @@ def _reject(
     context.reject(argument, message, remedy.fix, *remedy.edits)
 
 
-def _warn(
+def _report_unusable(
     context: BodyContext, parameter: Parameter, argument: n.Expr, label: str, remedy: _Remedy
 ) -> None:
-    """Report an argument that always fails, but with which released programs must still compile."""
+    """Report an argument with which the call always fails."""
     if context.body.cell.kind == "test" and is_caught(context, argument):
         return  # tests provoke errors on purpose
     given = _given_type(context, argument)
     message = f"{label}: expected {_phrase(parameter)}, got {given}, so the call fails"
-    _warn_of_failure(context, argument, given, message, remedy)
+    _report_failure(context, argument, given, message, remedy)
 
 
-def _warn_of_failure(
+def _report_failure(
     context: BodyContext, argument: n.Expr, given: Type, message: str, remedy: _Remedy
 ) -> None:
     context.trap(UNUSABLE_ARGUMENT, argument, given, message, remedy.fix, edits=remedy.edits)

@@ -134,7 +134,7 @@ def _assigned_values(resolution: Resolution, body: Body, name: n.Node) -> list[n
 def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int) -> bool:
     sources: list[n.Node] = []
     match node:
-        case n.Call(name, piped=False):  # through a pipe, it is only a warning
+        case n.Call(name, piped=False):
             target = resolution.call(body, node)
             if not isinstance(target, HandlerCall):
                 return name == "env" or setting_read(node) is not None

@@ -27,10 +27,10 @@ TEXT_TYPE = "text/plain; charset=utf-8"
 HTML_TYPE = "text/html; charset=utf-8"
 
 METHODS = "GET, POST, PUT, PATCH, DELETE, OPTIONS"
+"""The methods that handlers accept."""
 READING = frozenset({"GET", "HEAD"})
 ALLOW_WRITING = (("Allow", "POST, PUT, PATCH, DELETE, OPTIONS"),)
 """The header of the 405 for a GET that would write."""
-"""The methods that handlers accept."""
 LAST_ID = b"last-event-id"
 """The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
 
