@@ -17,6 +17,7 @@ from somart.core.backends.sqlite.closed_directory import closed_directory
 from somart.core.backends.sqlite.database import DATABASE
 from somart.core.backends.sqlite.encryption import load_key
 from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.backends.sqlite.member_directory import reject_etcd_member
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.migrations.runner import run_pending
@@ -145,4 +146,6 @@ def _copy_directory(source: Path, spec: ProgramSpec, data: Path) -> None:
             directory.connection.execute("VACUUM INTO ?", (str(data / DATABASE),))
     except SomaError as error:
         raise SomaError(f"{error.message}; if its node is running, give HOST:PORT") from None
+    with closed_directory(data) as copy:  # its rejection must name the original
+        reject_etcd_member(copy.connection, source)
     DataPreflight(spec, data, counted=False).forget_cluster()
