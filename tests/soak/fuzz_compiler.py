@@ -131,7 +131,7 @@ def compile_if_accepted(program: Program) -> ProgramSpec | None:
     """Checks and generates; None if `soma run` would reject the program."""
     begin = time.process_time()
     has_errors = any(one.severity is Severity.ERROR for one in check(program, Manifest()))
-    if native_errors(program) or (has_errors and program.has.checked_before_run):
+    if native_errors(program) or has_errors:
         return None
     generated = generate(program, Manifest(), runtime="somart")
     for module in generated.modules:
@@ -166,11 +166,9 @@ def in_native(error: SomaError) -> bool:
 
 
 def draw_arguments(app: App, info: HandlerInfo, rng: random.Random) -> list[Any] | None:
-    """Return random arguments. Where code trusts its types, they pass the entry points' check."""
+    """Return random arguments that pass the entry points' check."""
     for _ in range(ARGUMENT_DRAWS):
         arguments = [rng.choice(ARGUMENTS) for _ in info.params]
-        if not app.spec.has.enforced_types:
-            return arguments
         with contextlib.suppress(SomaError):
             return None if info.requests else list(app.codecs.arguments(info, arguments))
     return None

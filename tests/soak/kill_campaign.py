@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 from tests.backends.cluster.index_probe import (
     SMALL_CACHE,
     fill_probes,
@@ -56,10 +57,11 @@ class Client:
     def __init__(self, server: Server) -> None:
         host = server.url.removeprefix("http://")
         self._connection = http.client.HTTPConnection(host, timeout=60)
+        self._headers = {TOKEN_HEADER: dashboard_token()}  # so that a 5xx has its details
 
     def post(self, path: str, body: Any) -> tuple[int, Any]:
         """Return the status and JSON body. Raises OSError or HTTPException if there is none."""
-        self._connection.request("POST", path, json.dumps(body).encode())
+        self._connection.request("POST", path, json.dumps(body).encode(), self._headers)
         answer = self._connection.getresponse()
         return answer.status, json.loads(answer.read())
 

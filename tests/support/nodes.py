@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
 from tests.support.commands import run_python
 from tests.support.processes import Process
 from tests.support.programs import share_bytecode
@@ -19,6 +20,9 @@ from tests.support.waiting import wait_until
 
 STOREFRONT = Path(__file__).with_name("storefront.cell")
 """The program of a `ServedNode` whose test needs no particular one."""
+
+_DASHBOARD = "/__soma/"
+_PUBLIC = ("/__soma/health", "/__soma/ready", "/__soma/metrics")
 
 
 class Response(NamedTuple):
@@ -104,7 +108,9 @@ class ServedNode(Node):
     def __init__(self, folder, name, url, *options, program=STOREFRONT, command=None):
         self.directory = folder / name
         self.directory.mkdir(exist_ok=True)
-        self._environment = os.environ | ({"SOMA_DATABASE_URL": url} if url else {})
+        self._environment = {TOKEN_VARIABLE: dashboard_token(), **os.environ}
+        if url:
+            self._environment["SOMA_DATABASE_URL"] = url
         command = command or ["-m", "somac", "serve", str(program)]
         super().__init__(
             [sys.executable, *command, "-p", "0", "--quiet", "--node-id", name, *options],
@@ -113,6 +119,18 @@ class ServedNode(Node):
             cwd=self.directory,
             env=self._environment,
         )
+
+    def as_operator(self, method, path):
+        """Send a request with the dashboard token."""
+        return self.request(method, path, headers={TOKEN_HEADER: self._environment[TOKEN_VARIABLE]})
+
+    def get(self, path):
+        """Return the body of a GET that must succeed. The dashboard's pages get its token."""
+        if not path.startswith(_DASHBOARD) or path.startswith(_PUBLIC):
+            return super().get(path)
+        response = self.as_operator("GET", path)
+        assert response.status == 200, (path, response.status, response.body)
+        return response.body
 
     def call(self, handler, **arguments):
         """Return the result of a handler that must succeed."""

@@ -18,6 +18,7 @@ from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, 
 from somart.core.backends.backup_file import BackupError, verify
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
+from somart.core.schema.start import check_schema_blocking
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
 from tests.support import forked
@@ -91,7 +92,9 @@ SHELF = ProgramSpec(name="shelf", cells=(Shelf,), manifest=ManifestSpec(name="sh
 
 
 def opened(folder: Path) -> App:
-    return App(SHELF, StandaloneEngine(folder))
+    app = App(SHELF, StandaloneEngine(folder))
+    check_schema_blocking(app, pytest.fail)
+    return app
 
 
 def write(app: App, file: Path) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 import trio
 
+from somart.core.base.version import VERSION
 from somart.core.bus.channel import Channel, dial
 from somart.core.bus.program_links import Links
 from somart.core.bus.server import Bus
@@ -115,7 +116,9 @@ async def running_bus(
 
 
 def hello(id: str = "peer", role: Any = "node", **more: Any) -> Hello:
-    return Hello(role, id, f"{id}-{random.getrandbits(64):x}", fragmentation=True, **more)
+    return Hello(
+        role, id, f"{id}-{random.getrandbits(64):x}", fragmentation=True, release=VERSION, **more
+    )
 
 
 async def connect(

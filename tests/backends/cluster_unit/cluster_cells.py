@@ -95,7 +95,8 @@ class Shop(Cell):
         return self.next_id()
 
 
-SHOP = ProgramSpec("shop", (Shop,))
+SHOP = ProgramSpec("shop", (Shop,), states_edition=True)
+"""It states the edition because an `EngineNode` stores no schema that its backup could have."""
 
 
 def _part_of_shop(scale: ScaleSpec, names: Iterable[str]) -> ProgramSpec:

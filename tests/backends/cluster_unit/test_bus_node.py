@@ -21,7 +21,7 @@ cell Board {
     memory { heard: Map<String, Int> [persistent] }
     on shout(word: String, n: Int) { emit noted(word, n) }
     on noted(word: String, n: Int) { heard.set(word, n) }
-    on look(word: String) { return heard.get(word) ?? "nothing" }
+    on look(word: String) { return heard.get(word) ?? -1 }
     on _noted(word: String, n: Int) { heard.set("secret", n) }
     on sneak() { emit _noted("x", 1) }
 }
@@ -65,7 +65,7 @@ def test_peers_exchange_signals_and_a_watcher_sees_both(tmp_path: Path) -> None:
             assert {entry["direction"] for entry in seen} == {"in", "out"}
             a.get("/sneak")
             b.line("[bus] no handler for '_noted'")
-            assert b.get("/look/secret")["result"] == "nothing"
+            assert b.get("/look/secret")["result"] == -1
     assert a.lines[-1].endswith(" info: stopping"), a.lines
 
 

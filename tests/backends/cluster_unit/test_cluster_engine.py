@@ -10,6 +10,8 @@ import trio
 from somart import SomaError
 from somart.cluster.eventual.replica_state import SystemRows
 from somart.core.protocols.wire.messages import Write
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
 from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 
@@ -117,7 +119,8 @@ def test_durability_callbacks_run_in_ticket_order(tmp_path: Path) -> None:
 
 def test_reserved_keys_are_replicated_but_not_listed() -> None:
     a, b = EngineNode("a"), EngineNode("b")
-    a.call("put", "notes", "__sys", "x")
+    with a.app.transaction():  # unescaped, as Soma 0.8 may have stored it
+        CURRENT.get().write(a.engine.known("Shop.notes"), "__sys", TableEntry("x"))
     a.notify(b)
     assert b.call("get", "notes", "__sys") == "x"
     assert b.call("everything", "notes") == {}

@@ -9,7 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import msgpack
+from msgspec.structs import replace
 
+from somart.core.base.version import VERSION
 from somart.core.bus.program_fingerprint import ITSELF, difference, peer_rejection_reason
 from somart.core.protocols.wire.frames import FrameReader, FrameWriter
 from somart.core.protocols.wire.handshake import (
@@ -70,8 +72,8 @@ def test_a_handshake_identifies_both_peers(secret: bytes | None) -> None:
     dialler, acceptor = sides(secret, secret)
     said = shake(dialler, acceptor)
     assert len(said) == 4
-    assert dialler.peer == BOB
-    assert acceptor.peer == ALICE
+    assert dialler.peer == replace(BOB, release=VERSION)
+    assert acceptor.peer == replace(ALICE, release=VERSION)
     assert (dialler.keys is None) == (secret is None)
 
 

@@ -54,7 +54,8 @@ def outcomes(app: App) -> Iterator[Any]:
         try:
             yield app.call("Tally", name, args)
         except SomaError as error:
-            yield f"error: {error}"
+            # An increment checks the type of its amount, and a write that of the sum.
+            yield f"error: {error}".partition(", got ")[0]
         table = app.engine.table("Tally.counts", PLAIN)
         yield {key: entry.value for key, entry in table.items()}
 

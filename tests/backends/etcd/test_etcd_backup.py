@@ -314,8 +314,8 @@ def test_a_node_does_not_start_with_what_remains_of_etcd(unpack, monkeypatch):
     unpack()
     leave_etcd()
     before = files_of(NODES)
-    for command in ("serve shop.cell -p 0", "migrate shop.cell --dry-run"):
-        done = run_soma(*command.split(), "--data", "n1")
+    for command in ("serve shop.cell -p 0 --data n1", "migrate --check n1 shop.cell"):
+        done = run_soma(*command.split())
         assert done.code != 0
         assert "'n1' is the data directory of a node whose strong memory is in etcd" in done.err
         assert "`soma backup-etcd`" in done.err

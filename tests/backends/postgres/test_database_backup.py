@@ -43,7 +43,7 @@ cell Shop {
     SCALE
     on fill() {
         for i in range(0, 300) { items.set("k{i}", map("n", i % 7, "big", shl(1, 80), "f", 1.0)) }
-        items.set("__reserved", 1)
+        items.set("__reserved", map("n", 1))
         brief.set("a", 1)
         secrets.set("a", "old")
         secrets.set("a", "new")

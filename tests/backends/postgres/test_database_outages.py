@@ -9,6 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from somart import SomaError
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 from somart.core.node.database_url import VARIABLE, DatabaseUrl
 from somart.postgres.store.connections.connection import connect
 from tests.backends.postgres.database_faults import MANIFEST, start_nodes
@@ -121,8 +122,10 @@ def commit_of(key):
 @contextmanager
 def shut_down(site):
     site.server.stop()
-    yield
-    site.server.start()
+    try:
+        yield
+    finally:
+        site.server.start()
 
 
 @contextmanager
@@ -130,8 +133,10 @@ def standby(site):
     site.server.stop()
     (site.server.data / "standby.signal").touch()
     site.server.start()
-    yield
-    site.server.execute("select pg_promote()")
+    try:
+        yield
+    finally:
+        site.server.execute("select pg_promote()")
 
 
 def read_only(site):
@@ -217,7 +222,7 @@ def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_pat
                 starting.wait_for_log(f"(waiting|warning).*({OUTAGES[outage]})")
                 assert PASSWORD not in starting.log
         # Unlike `add`, this is never forwarded to a node that still reaches the database.
-        response = call(site.node, "add_both", key + "new")
+        response = call(site.node, "add_both", key + "new", **{TOKEN_HEADER: dashboard_token()})
         assert (response.status, response.body.get("definite")) == (503, True), response
         assert "Retry-After" in response.headers
         assert response.body["error"] == "the database is unavailable"

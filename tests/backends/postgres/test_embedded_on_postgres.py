@@ -27,7 +27,7 @@ VAULT = """cell Vault {
     state door { initial: shut  shut -> open -> locked }
     on put(id: String, value: String) { secrets.set(id, value)  transition(id, "open") }
     on get(id: String) { secrets.get(id) }
-    on leak(id: String) { transition(id, secrets.get(id)) }
+    on leak(id: String) { transition(id, secrets.get(id) ?? "") }
 }
 """
 

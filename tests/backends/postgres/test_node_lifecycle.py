@@ -93,7 +93,7 @@ def test_a_node_is_unready_but_observable_while_its_database_is_down(tmp_path):
         assert node.get("/__soma/health") == {"status": "ok"}
         assert "soma_ready 0" in node.get("/__soma/metrics")
         assert "is unavailable" in node.get("/__soma/state")["verdict"]["text"]
-        assert node.request("GET", "/__soma/entity/kept")[0] == 503
+        assert node.as_operator("GET", "/__soma/entity/kept")[0] == 503
         assert node.leader() is None
         assert run_command(["cluster", "status", node.address, "--database", closed_url()]) == 0
         server.start()
@@ -207,13 +207,13 @@ def test_contradictory_options_are_usage_errors(serve, options, message):
 @pytest.mark.parametrize(
     ("cell", "message"),
     [
-        ("memory { notes: Map<String, Int> [persistent] }", "memory 'Side.notes' would stay"),
         ("state door { initial: shut  shut -> open }", "state machine 'door' of cell Side"),
         ("on go() { later went() }  on went() { 1 }", "the jobs of cell Side would be lost"),
     ],
 )
 def test_durable_data_that_would_stay_on_a_node_is_rejected(serve, cell, message):
-    code, errors = serve(f"{METRONOME}cell Side {{ {cell} }}", "--database", closed_url())
+    side = f"cell Side {{ memory {{ seen: Map<String, Int> [local] }}  {cell} }}"
+    code, errors = serve(METRONOME + side, "--database", closed_url())
     assert code == 1
     assert message in errors
     assert "add `scale { replicas: 1 }` to cell Side" in errors

@@ -115,21 +115,22 @@ def test_preparing_completes_the_indexes(database_url, monkeypatch):
 def test_lookups_ranges_and_counts_share_one_statement(database_url, monkeypatch):
     async def body(table):
         transaction = CURRENT.get()
+        await fetched(transaction.get, table, "first")  # which also reads the migration fence
+        trips, rows = transaction.round_trips, transaction.rows_read
+        statements = counted(monkeypatch, Fetcher, "_call")
         reads = [partial(transaction.get, table, f"absent{n}") for n in range(9)]
         reads += [partial(count, transaction, table, select(BY_GROUP, [g])) for g in range(3)]
         reads.append(lambda: len(Cursor(transaction, table, [select(BY_GROUP, [1])]).read(4)))
         assert await fetched(gather, reads) == [*[None] * 9, 10, 10, 10, 4]
-        assert (transaction.round_trips, transaction.rows_read) == (1, 16)
+        assert (transaction.round_trips - trips, transaction.rows_read - rows) == (1, 16)
+        assert len(statements) == 1
 
     async def test():
-        # With an edition, the migration fence adds statements of its own.
         async with node(database_url, ROWS) as one:
             await one("fill", 30)
             one.store.index(table := one.store.tables["Shop.rows"], [BY_GROUP])
             await build(one)
-            statements = counted(monkeypatch, Fetcher, "_call")
             await one.app.run(one.app.top_level[0], True, partial(body, table))
-            assert len(statements) == 1
 
     run(test)
 

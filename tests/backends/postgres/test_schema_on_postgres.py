@@ -41,7 +41,7 @@ def test_renames_are_rejected_until_they_are_declared(database_url):
             opened(RENAMED, database_url)
         with opened(DECLARED, database_url) as new:
             new.People.put("b")
-            assert new.People.find("a") == [{"_type": "User", "about": "a", "lang": "en"}]
+            assert new.People.find("a") == [{"about": "a", "lang": "en"}]
             assert old.People.find("b")[0]["bio"] == "b"
     with psycopg.connect(database_url) as connection:
         users = connection.execute("select about, lang from soma_views.people_users order by 1")

@@ -44,7 +44,6 @@ def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypa
     monkeypatch.setattr(Cell, "next_id", lambda cell, _home="": draw(cell))
 
     async def test():
-        # With an edition, the copy that serves `next_id` also serves the migration fence.
         async with node(shard_urls, SHARDED) as shop:
             for a, b in [(1, 2), (2, 5), (3, 4), (7, 3), (9, 6), (12, 8)]:
                 for name in verdicts:
@@ -57,6 +56,7 @@ def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypa
 
     run(test)
     del most["one_reference_first"]  # before its first key, any copy may serve a read
+    assert most.pop("one_drawn") <= 2  # the copy that serves `next_id` also serves the fence
     expected = {NONE: [0], ONE: [1], ALL: [3]}
     assert {
         name: count

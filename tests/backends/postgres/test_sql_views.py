@@ -6,6 +6,7 @@ import math
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from decimal import Decimal
+from functools import partial
 
 import psycopg
 import pytest
@@ -13,7 +14,9 @@ import trio
 
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl
+from somart.core.storage.rows import TableEntry
 from somart.core.storage.value_codec import encode
+from somart.core.txn.transaction import CURRENT
 from somart.core.values import Variant
 from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
@@ -40,13 +43,6 @@ cell Shop {
     }
     state flow { initial: new  new -> paid -> sent }
     scale { replicas: 2 }
-    on put(key: String, value: Any) {
-        orders.set(key, value)
-        ints.set(key, value)
-        floats.set(key, value)
-        strings.set(key, value)
-        anything.set(key, value)
-    }
     on note(value: Int) { ints.append(value) }
     on flag(key: String) {
         brief.set(key, true)
@@ -63,9 +59,18 @@ def compiled(source):
     return compile_text(source, path="shop.cell")
 
 
+async def store_row(app, key, value, slots=("orders", "ints", "floats", "strings", "anything")):
+    """Store a row without checking its type or escaping its key, as an older program could."""
+    for slot in slots:
+        CURRENT.get().write(app.engine.known(f"Shop.{slot}"), key, TableEntry(value))
+
+
 @pytest.fixture
 def start(database_url, tmp_path):
-    """Start a node, make calls and return the lines that it has logged."""
+    """Start a node, make calls and return the lines that it has logged.
+
+    The call "store" is one of `store_row`.
+    """
     (tmp_path / "key").write_bytes(bytes(32))
 
     def run(*calls, source=SOURCE, spec=None):
@@ -77,7 +82,10 @@ def start(database_url, tmp_path):
             with App(spec, store) as app:
                 async with store.running(app.events):
                     for handler, *args in calls:
-                        await app.invoke("Shop", handler, args)
+                        if handler == "store":
+                            await app.run(app.top_level[0], True, partial(store_row, app, *args))
+                        else:
+                            await app.invoke("Shop", handler, args)
 
         trio.run(serve)
         return lines
@@ -121,7 +129,7 @@ def test_records_and_scalars_have_typed_columns(start, sql):
         "string": "ü\\000",
         "inf": -math.inf,
     }
-    start(*(("put", *item) for item in values.items()), ("note", 7), ("note", 5))
+    start(*(("store", *item) for item in values.items()), ("note", 7), ("note", 5))
     assert sql("select id, total, rate, paid, field_key, lines from shop_orders where id > ''") == [
         tuple(ORDER.values())
     ]
@@ -160,7 +168,7 @@ def test_no_value_makes_a_view_fail(start, sql):
             ["Empty", {"_type": "Dot", "items": [1, []]}, {"_type": "Box", "w": 2}],
         ),
     }
-    start(*(("put", key, value) for key, (value, _) in shown.items()))
+    start(*(("store", key, value) for key, (value, _) in shown.items()))
     assert dict(sql("select key, value from shop_anything")) == {
         key.replace("\0", "\ufffd"): value for key, (_, value) in shown.items()
     }
@@ -174,7 +182,7 @@ def test_no_value_makes_a_view_fail(start, sql):
 
 
 def test_expired_reserved_and_encrypted_data_is_hidden(start, sql):
-    start(("flag", "a"), ("flag", "__b"))
+    start(("flag", "a"), ("store", "__b", True, ["lasting"]))
     wait_until(lambda: not sql("select from shop_brief"), "the row has expired")
     lasting = "select key, value, (expires_at - written_at)::text from shop_lasting"
     assert sql(lasting) == [("a", True, "1 day")]
@@ -201,7 +209,7 @@ def test_an_escaped_entity_id_is_shown_as_the_program_gave_it(start, sql):
 
 
 def test_views_are_read_only_and_need_no_other_privilege(start, sql, analyst):
-    start(("put", "a", ORDER), ("move", "a", "paid"))
+    start(("store", "a", ORDER), ("move", "a", "paid"))
     sql(f"grant usage on schema soma_views to {analyst.role}")
     sql(f"grant select on shop_orders, shop_flow_history to {analyst.role}")
     assert analyst("select id, field_key from shop_orders") == [("o1", ORDER["key"])]
@@ -237,7 +245,7 @@ def test_long_and_colliding_names_are_distinct_and_stable(start, sql):
 
 
 def test_a_changed_view_keeps_its_grants(start, sql, analyst):
-    start(("put", "a", ORDER))
+    start(("store", "a", ORDER))
     sql(f"grant usage on schema soma_views to {analyst.role}")
     sql(f"grant select on shop_ints to {analyst.role}")
     sql(f"grant select (id, total) on shop_orders to {analyst.role}")
@@ -258,7 +266,7 @@ def test_dependent_views_and_running_queries_only_cause_warnings(start, sql, dat
     with session(database_url) as report:
         report("begin")
         report("select from shop_ints")
-        dependent, busy = start(("put", "a", True), source=changed)
+        dependent, busy = start(("store", "a", True), source=changed)
     assert "shop_orders was not updated" in dependent
     assert "view report depends on" in dependent
     assert "shop_ints was not updated: another transaction is using it" in busy
@@ -271,7 +279,7 @@ def test_dependent_views_and_running_queries_only_cause_warnings(start, sql, dat
 def test_a_node_without_the_privilege_starts_without_views(start, postgres_server, database_url):
     database = database_name(database_url)
     postgres_server.execute("create schema soma_views", database)
-    (warning,) = start(("put", "a", 1))
+    (warning,) = start(("store", "a", 1))
     assert "permission denied for schema soma_views" in warning
     postgres_server.execute(f"alter schema soma_views owner to {USER}", database)
     assert start() == []
@@ -450,7 +458,7 @@ def test_a_new_field_keeps_the_views_on_a_tuple_key(start, sql):
 
 def test_a_large_table_is_left_for_the_operator_to_index(start, sql, monkeypatch):
     monkeypatch.setattr(views, "_INDEXED_AT_START", -1)
-    (warning,) = start(("put", "a", 1))
+    (warning,) = start(("store", "a", 1))
     indexes = "select count(*) from pg_indexes where indexname like 'rows_view_%'"
     assert (start(), sql(indexes)) == ([], [(0,)])
     for statement in warning.partition("run: ")[2].split(";")[:-1]:
@@ -474,7 +482,7 @@ def test_an_index_whose_concurrent_creation_has_failed_is_reported(start, sql, d
 
 def test_backslashes_do_not_depend_on_the_settings_of_a_session(start, sql, database_url):
     sql(f"alter database {database_name(database_url)} set standard_conforming_strings = off")
-    start(("put", "a\0\\b", " [1]"))
+    start(("store", "a\0\\b", " [1]"))
     time = "('2028-01-01T00:00:00.123Z45600"
     with psycopg.connect(database_url) as session:
         row = session.execute("select key, value from soma_views.shop_anything").fetchone()

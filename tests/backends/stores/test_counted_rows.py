@@ -17,6 +17,8 @@ from somart.core.backends.tables.durable_table import StoredTable
 from somart.core.backends.tables.table import Table
 from somart.core.base import limits
 from somart.core.model.slot_properties import SlotRules
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
 
 
 @pytest.mark.parametrize("before", [[], ["a"], ["a", "__x", "__y"]])
@@ -53,10 +55,12 @@ class Shelf(Cell):
 
     @handler("change", "put", "gone")
     def change_configuration(self, put: Value, gone: Value) -> Value:
+        """Write to the table itself, because the slot would escape the reserved keys."""
+        transaction, table = CURRENT.get(), self.app.engine.known("Shelf.rows")
         for key in put:
-            self.rows.set(key, "x" * 100)
+            transaction.write(table, key, TableEntry("x" * 100))
         for key in gone:
-            self.rows.delete(key)
+            transaction.write(table, key, None)
 
     @handler("size")
     def size(self) -> Value:

@@ -8,6 +8,7 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.backends.sqlite.index_tables import IndexTables
 from somart.core.base import limits
 from somart.core.errors import SomaError
+from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.index_ranges import IndexRange
 from somart.core.storage.indexes import Index
 from somart.standalone.backup import BackupSnapshot
@@ -151,6 +152,7 @@ def test_a_restore_indexes_the_words_of_a_large_table(folder, tmp_path, monkeypa
     monkeypatch.setattr(limits, "ROWS_PER_TURN", 4)
     progress = []
     with opened(folder) as app:
+        check_schema_blocking(app, pytest.fail)
         (tmp_path / "backup").write_bytes(b"".join(BackupSnapshot(app.spec, app.engine).chunks()))
     restore(tmp_path / "backup", tmp_path / "restored", report=progress.append)
     assert progress[-1] == "indexing Shop.notes: 80 entries"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tempfile
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -39,7 +40,9 @@ def record_restore(backup, spec, program, history):
         file.write_bytes(backup)
         restore(file, data)
         engine = StandaloneEngine(data, clock=clock, cache=1)
-        with App(spec, engine) as app, ClockOverride(clock).running():
+        # Unlike real nodes, simulated ones store no schema that would tell the data's edition.
+        confirmed = replace(spec, states_edition=True)
+        with App(confirmed, engine) as app, ClockOverride(clock).running():
             finish_indexes(engine)
             status, result = trio.run(final_state, program, app)
             history.crashes += [f"after a restore, {one}" for one in index_mismatches(engine)]

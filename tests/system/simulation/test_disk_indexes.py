@@ -66,6 +66,10 @@ class Cluster(Stage):
                 database.close()
 
     def engine(self, spec, name, _folder, **options):
+        options["disk"].open = lambda *_: self.open_database(name)
+        return ClusterEngine(spec, name, self.folder / name, **{**options, "cache": 1})
+
+    def open_database(self, name):
         database = Database(self.folder / name, role="member")
         self.databases.append(database)
         write, machine = database.write, next(one for one in self.machines if one.name == name)
@@ -75,8 +79,8 @@ class Cluster(Stage):
                 raise storage_error("the disk is full")
             write(changes)
 
-        database.write, options["disk"].open = write_unless_full, lambda *_: database
-        return ClusterEngine(spec, name, self.folder / name, **{**options, "cache": 1})
+        database.write = write_unless_full
+        return database
 
     def table(self, machine):
         (table := self.member(machine).engine.local.known("Shop.orders")).ready()

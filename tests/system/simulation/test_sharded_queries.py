@@ -22,8 +22,8 @@ pytestmark = pytest.mark.slow
 def scans(monkeypatch):
     """Record each read of a whole table, on nodes that keep their tables in memory."""
     monkeypatch.setattr(cluster_node, "NO_CACHE", limits.CACHE_BYTES)
-    # The simulated clock is a recording, under which a query that reads the time would scan.
-    monkeypatch.setattr(query_conditions, "is_recording_active", lambda: False)
+    # The simulated clock is a sequential source, so a query that reads the time would scan.
+    monkeypatch.setattr(query_conditions, "has_sequential_source", lambda: False)
     found, entries = [], ReadCoordinator.entries
     monkeypatch.setattr(ReadCoordinator, "entries", lambda *a: found.append(a[1]) or entries(*a))
     next_route = Execution._next_route
