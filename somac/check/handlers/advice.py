@@ -8,8 +8,9 @@ from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.catalogue.synonyms import BUILTIN_SYNONYMS
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.expansion.builtin_names import yields_to_handlers
+from ...frontend.expansion.builtin_names import hides_handlers
 from ...frontend.program import handlers_of, sections
 from ...frontend.syntax.printer import expr_text
 from ...resolve.annotations.routes import served_cell
@@ -48,8 +49,8 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
     for handler in sections(cell, n.Handler):
-        info = BUILTINS.get(handler.name)
-        if info is None or yields_to_handlers(context.program, info):
+        info = BUILTINS.get(BUILTIN_SYNONYMS.get(handler.name, handler.name))
+        if info is None or not hides_handlers(context.program, handler.name):
             continue
         if handler.routes and not _seems_called(context, handler):
             continue
@@ -67,7 +68,7 @@ def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
     """Return whether any code has a call that fits a handler and does not name its cell."""
     without_request = context.program.given(handler)  # as a test calls it
     return any(
-        call.name == handler.name
+        call.spelling == handler.name
         and call.site.text.startswith(handler.name)  # a Map literal is a call of `map` too
         and (handler.takes(len(call.args)) or without_request.takes(len(call.args)))
         for body in context.bodies

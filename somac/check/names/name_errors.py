@@ -381,9 +381,9 @@ class NameChecker:
             yield self._error("E203", operation.missing, node, fix)
         elif got > operation.arguments:
             found_here = argument_counts.operation_arity_error(
-                slot.name, node.name, operation, got, node
+                slot.name, node.spelling, operation, got, node
             )
-            yield _with_hint(found_here, library_hint(f"slot.{node.name}"))
+            yield _with_hint(found_here, library_hint(f"slot.{node.spelling}"))
 
     def _unknown_slot(self, node: n.Field | n.Method) -> Diagnostic | None:
         """Return the error for `Cell.name`, which loading leaves only if it names nothing."""

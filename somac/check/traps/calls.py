@@ -109,8 +109,9 @@ def hidden_handler(use: BuiltinUse) -> Body | None:
 
 def _misdirected_call(use: BuiltinUse) -> Iterator[Diagnostic]:
     if handler := hidden_handler(use):
-        message = f"this calls the builtin `{use.name}`, not the handler of that name"
-        fix = f"write `{handler.cell.name}.{use.name}(…)`, or rename the handler"
+        name = use.node.spelling
+        message = f"this calls the builtin `{name}`, not the handler of that name"
+        fix = f"write `{handler.cell.name}.{name}(…)`, or rename the handler"
         span = use.node.site
         edits = [Edit(span.start, span.end, "[]")] if span.text == "list()" else []
         yield trap("A436", message, use.node, fix, *edits)

@@ -15,6 +15,8 @@ BUILTIN_SYNONYMS = {
     "par_word_count": "word_count",
     "is_a": "is_type",
 }
+RARE_SYNONYMS = frozenset({"load", "include"})
+"""The synonyms that leave their name to a handler, as a rarely used builtin does."""
 SLOT_SYNONYMS = {
     "size": "len",
     "count": "len",

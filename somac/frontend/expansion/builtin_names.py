@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from .. import nodes as n
 from ..ast_walk import walk
 from ..catalogue.builtins import BUILTINS, Builtin
+from ..catalogue.synonyms import BUILTIN_SYNONYMS, RARE_SYNONYMS
 from ..program import Program, handlers_of, per_program
 
 
@@ -21,10 +22,23 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
     return builtin.late or builtin.lambda_only
 
 
+def hides_handlers(program: Program, name: str) -> bool:
+    """Return whether a builtin, or a synonym of one, takes precedence over handlers of `name`."""
+    if name in RARE_SYNONYMS:
+        return name in _contested_names(program)
+    if name in BUILTIN_SYNONYMS:
+        return True
+    return name in BUILTINS and not yields_to_handlers(program, BUILTINS[name])
+
+
+def _is_rare(name: str) -> bool:
+    return name in RARE_SYNONYMS or (name in BUILTINS and BUILTINS[name].rare)
+
+
 @per_program
 def _contested_names(program: Program) -> set[str]:
     """Return the names of handlers that a rarely used builtin takes precedence over."""
-    names = {name for name in program.handlers if name in BUILTINS and BUILTINS[name].rare}
+    names = set(filter(_is_rare, program.handlers))
     if not names:
         return names
     constants = (const for module in program.modules for const in module.consts)
@@ -33,7 +47,7 @@ def _contested_names(program: Program) -> set[str]:
         for cell in program.all_cells
         for section in cell.sections
         for name, count in _calls(section)
-        if name in names and not fits_handler(program, cell, section, name, count)
+        if name in names and not _fits_handler(program, cell, section, name, count)
     }
 
 
@@ -44,10 +58,10 @@ def _calls(section: n.Node) -> Iterator[tuple[str, int]]:
         if isinstance(node, n.Pipe):
             piped.add(id(node.right))
         elif isinstance(node, n.Call):
-            yield node.name, len(node.args) + (id(node) in piped)
+            yield node.spelling, len(node.args) + (id(node) in piped)
 
 
-def fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, count: int) -> bool:
+def _fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, count: int) -> bool:
     """Return whether a call fits another handler of its cell, or in a test one of any cell."""
     if isinstance(section, n.Const):  # it can call only builtins
         return False

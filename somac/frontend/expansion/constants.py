@@ -14,7 +14,7 @@ from ..program import Program, sections
 from ..syntax.pipes import pipe_as_call
 from ..syntax.regex_patterns import with_literal_pattern
 from ..syntax.shorthands import list_with_spread
-from .builtin_names import yields_to_handlers
+from .builtin_names import hides_handlers
 from .preferred_names import as_preferred_builtin
 
 _SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
@@ -183,7 +183,7 @@ def constant_problem(node: n.Node, program: Program) -> str | None:
     builtin = BUILTINS.get(node.name)
     if builtin is None or builtin.effects:
         return f"calls '{node.name}', which is not a pure builtin"
-    if yields_to_handlers(program, builtin) and node.spelling in program.handlers:
+    if node.spelling in program.handlers and not hides_handlers(program, node.spelling):
         return f"calls '{node.name}', which is a handler"
     return None
 

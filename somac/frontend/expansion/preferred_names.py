@@ -8,24 +8,26 @@ from typing import TypeVar
 from .. import nodes as n
 from ..ast_walk import rewrite, variable_starts, walk
 from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
-from ..program import Program, slots_of
-from .builtin_names import fits_handler
+from ..program import Program, handlers_of, slots_of
+from .builtin_names import hides_handlers
 
 N = TypeVar("N", bound=n.Node)
 
 
 def with_preferred_names(program: Program, cell: n.Cell, section: N) -> N:
-    """Return a section of `cell` without synonyms. A call that fits a handler is the handler's."""
+    """Return a section of `cell` without synonyms. A handler may have the name of a rare one."""
     nodes = list(walk(section))
     names = {node.name for node in nodes if isinstance(node, n.Call | n.Name | n.Field | n.Method)}
     is_native = isinstance(section, n.Handler) and "native" in section.annotations
     if is_native or names.isdisjoint((*BUILTIN_SYNONYMS, *SLOT_SYNONYMS)):
         return section
-    stages = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
     variables = variable_starts(nodes)
 
-    def is_builtin(name: str, count: int) -> bool:
-        return name in BUILTIN_SYNONYMS and not fits_handler(program, cell, section, name, count)
+    def is_builtin(name: str) -> bool:
+        if name not in BUILTIN_SYNONYMS:
+            return False
+        has_handler = name in handlers_of(cell) or program.handlers_for(cell, name)
+        return not has_handler or hides_handlers(program, name)
 
     def is_slot(owner: n.Name) -> bool:
         is_variable = variables.get(owner.name, owner.span.end) <= owner.span.start
@@ -37,10 +39,10 @@ def with_preferred_names(program: Program, cell: n.Cell, section: N) -> N:
             case n.Field(n.Name() as owner, name) | n.Method(n.Name() as owner, name):
                 if name in SLOT_SYNONYMS and is_slot(owner):
                     return replace(node, name=SLOT_SYNONYMS[name], synonym=name)
-            case n.Pipe(_, n.Name(name) as stage) if is_builtin(name, 1):
+            case n.Pipe(_, n.Name(name) as stage) if is_builtin(name):
                 call = n.Call(name, (), bare=True, span=stage.span)
                 return replace(node, right=as_preferred_builtin(call))
-            case n.Call(name, args) if is_builtin(name, len(args) + (node.span in stages)):
+            case n.Call(name) if is_builtin(name):
                 return as_preferred_builtin(node)
         return node
 

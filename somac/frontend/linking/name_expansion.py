@@ -31,7 +31,7 @@ from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
 from ..declarations.backfills import slot_types
 from ..declarations.route_paths import with_full_paths
 from ..diagnostics import Diagnostic
-from ..expansion.builtin_names import yields_to_handlers
+from ..expansion.builtin_names import hides_handlers
 from ..expansion.constant_defaults import as_argument, with_folded_default
 from ..expansion.constants import Constants, ConstantScope
 from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
@@ -148,7 +148,7 @@ class _CellRewriter:
         return self._shorthand(node)
 
     def _note_omitted_request(self, helper: n.Handler, call: n.Call) -> None:
-        callee = self._handler(call.name)
+        callee = self._handler(call.spelling)
         if callee and omits_request(self.program, helper, call, callee, call.span in self.piped):
             self.without_request.add(call.span)
 
@@ -161,9 +161,10 @@ class _CellRewriter:
         has_fields = variant.decl.shape == "struct" if variant else call.name in program.records
         if isinstance(call, n.Call) and has_fields and len(named) == len(call.args):
             return n.Record(call.name, tuple((a.name, a.value) for a in named), span=call.span)
-        handler = self._handler(call.name, is_job=isinstance(call, n.Later))
+        name = call.spelling if isinstance(call, n.Call) else call.name
+        handler = self._handler(name, is_job=isinstance(call, n.Later))
         if handler is None or not isinstance(call, n.Call | n.Later):
-            message = f"'{call.name}' is not a handler, so its arguments have no names"
+            message = f"'{name}' is not a handler, so its arguments have no names"
             raise InvalidArguments(message, named[0], "pass the values in order, without names")
         params = (program.given(handler) if self._omits_request(call) else handler).params
         default = partial(self._default, handler, call.span)
@@ -180,7 +181,7 @@ class _CellRewriter:
         """Supply the `Request` arguments of the handlers that a test calls, as a node does."""
 
         def supply(node: n.Node) -> n.Node:
-            handler = self._handler(node.name) if isinstance(node, n.Call) else None
+            handler = self._handler(node.spelling) if isinstance(node, n.Call) else None
             missing = set(self.program.requests(handler)) if handler else set()
             if not (isinstance(node, n.Call) and handler and missing and self._omits_request(node)):
                 return node
@@ -197,8 +198,7 @@ class _CellRewriter:
 
     def _handler(self, name: str, is_job: bool = False) -> n.Handler | None:
         qualifier, _, plain = name.rpartition(".")
-        builtin = BUILTINS.get(name)
-        if builtin is not None and not (yields_to_handlers(self.program, builtin) or is_job):
+        if hides_handlers(self.program, name) and not is_job:
             return None
         named = self.program.qualifiers.get(qualifier)
         own = (self.handlers if named is None else handlers_of(named)).get(plain)
@@ -275,7 +275,7 @@ class _CellRewriter:
     def _call(self, call: n.Call) -> n.Call:
         """Resolve the arguments that name a function, a type or a state machine."""
         name, args, piped = call.name, list(call.args), call.span in self.piped
-        second, handler = 1 - piped, self._handler(name)
+        second, handler = 1 - piped, self._handler(call.spelling)
         if name in HIGHER_ORDER and len(args) + piped == 2 + (name == "reduce"):
             if piped or not isinstance(args[0], n.Str):
                 args[-1] = self._function(args[-1], 1 + (name == "reduce"))

@@ -53,7 +53,7 @@ def test_no_later_pass_sees_a_synonym():
 @pytest.mark.parametrize(
     ("code", "result"),
     [
-        ("on top(xs: List<Int>, n: Int) { n }  on run() { [5, 6] |> top(1) }", "1"),
+        ("on load(xs: List<Int>, n: Int) { n }  on run() { [5, 6] |> load(1) }", "1"),
         ("on run() { let row = { size: 42 }  row.size }", "42"),
         ("memory { s: Map<String, Int> }  on run() { let s = { count: 9 }  s.count }", "9"),
     ],
