@@ -381,6 +381,10 @@ class App:
                         return found
         raise no_handler(handler, cell)
 
+    def has_other_versions(self) -> bool:
+        """Return whether nodes of another version of the program are running."""
+        return len(self.deploy.running_versions) > 1
+
     def own_queue(self, queue: str) -> str:
         """Return the `Cell.handler` under which this version would have stored a job."""
         return self.continued_runs.own_queue(queue)

@@ -51,6 +51,8 @@ class WorkflowHost(Host, Protocol):
     policies: Policies | None
     rules: Rules | None
 
+    def has_other_versions(self) -> bool: ...
+
 
 class Registry(Protocol):
     """What concerns all workflows of an app. See `Workflows`."""
@@ -307,6 +309,10 @@ class Workflow:
         """Stop the attempts of a run's step. Return the number of parts that will never report."""
         step, cause = self.step_of(run), CURRENT.get().cause
         assert step is not None
+        if not self._record(run).step and self._app.has_other_versions():
+            # The run is adopted. A node of the program's last version would ignore the mark, or
+            # delete the withdrawn job.
+            raise rejected(503, "an old node may continue this run: retry once they have stopped")
         if cause is not None and cause.handler == BY_HAND:
             self._note_failure(run, f"aborted by {cause.by}")
         else:
