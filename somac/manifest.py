@@ -316,7 +316,7 @@ _SECTIONS = (
     *("package", "serve", "auth", "cluster", "python", "history", "storage"),
     *("dependencies", "verify", "peers", "webhooks"),
 )
-NO_ETCD = (
+_NO_ETCD = (
     "removed, since this version does not support etcd: first run `soma backup-etcd`, and restore "
     "that backup"
 )
@@ -433,11 +433,12 @@ class _Table:
         values = {name: self.get(key, hints[name]) for key, name in names.items()}
         return section(**{name: value for name, value in values.items() if value is not None})
 
-    def reject(self, key: str, expected: str) -> None:
-        """Report an invalid value."""
+    def reject(self, key: str, expected: str, unknown_name: str = "") -> None:
+        """Report an invalid value, which may be the `unknown_name` of something."""
         name = f"`{key}` in [{self.name}]" if self.name else f"`{key}`"
         message, fix = f"soma.toml: {name} must be {expected}", f"correct {name} in soma.toml"
-        self.found.append(Diagnostic("E271", Severity.ERROR, message, self._span(key), fix=fix))
+        error = Diagnostic("E271", Severity.ERROR, message, self._span(key), fix=fix)
+        self.found.append(error.about(unknown_name))
 
     def reject_at_header(self, key: str, expected: str) -> None:
         """Report a missing or secret key. Only the table's header is shown, never the value."""
@@ -631,7 +632,7 @@ def _webhook(name: str, table: _Table) -> WebhookSection:
 def _cluster(table: _Table) -> ClusterSection:
     others = ("profile", "engine", *INTERVALS)
     if table.data.get("engine") == "etcd":
-        table.reject("engine", NO_ETCD)
+        table.reject("engine", _NO_ETCD, unknown_name="etcd")
         return ClusterSection()  # its other keys are for `soma backup-etcd`
     table.get("engine", Annotated[str, _one_of("embedded")])
     cluster = table.read(ClusterSection, others, intervals="")

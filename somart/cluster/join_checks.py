@@ -87,8 +87,9 @@ def _end_outdated_cluster(spec: ProgramSpec, data: DataPreflight) -> None:
 def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str], None]) -> None:
     """Check the part of the schema that cannot wait until replication has started."""
     with suppress(SomaError):  # the engine reports a locked or damaged directory
-        for change in data.breaking_changes(spec):
-            raise BootError(f"the stored data is incompatible with this program: {change}")
+        if changes := data.breaking_changes(spec):
+            reasons = "\n  ".join(changes)
+            raise BootError(f"the stored data is incompatible with this program: {reasons}")
 
 
 def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:

@@ -30,7 +30,7 @@ from somart.operator_commands.backup import reason_of
 from somart.standalone.backup import BackupSnapshot
 
 from ...load import load
-from ...manifest import NO_ETCD, load_manifest
+from ...manifest import load_manifest
 from ..base.terminal import print_error, print_stderr, print_stdout, report_diagnostics
 from ..pipeline.compile_pipeline import CompilationUnit, compile_in_memory, runnable
 from .data_copy import KEY
@@ -72,7 +72,7 @@ def _runnable(program: str) -> CompilationUnit | None:
     """Load a program whose manifest may select etcd. Print its other errors, and return None."""
     loaded = load(program)
     manifest, diagnostics = load_manifest(program)
-    others = [diagnostic for diagnostic in diagnostics if NO_ETCD not in diagnostic.message]
+    others = [diagnostic for diagnostic in diagnostics if diagnostic.unknown_name != "etcd"]
     if report_diagnostics((*loaded.diagnostics, *others)) or loaded.program is None:
         return None
     return runnable(CompilationUnit(Path(program), loaded.program, manifest))

@@ -219,7 +219,11 @@ class Lowering(ABC):
     def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
         """Evaluate `values` for their side effects, then return `ex`."""
         for value in values:
-            if not (value.pure or value.constant):
+            if value.pure or value.constant:
+                continue
+            if value.text.startswith(("[", "{")):  # linters reject a literal as a statement
+                self.spill(value, n.Call("unused", ()))
+            else:
                 self.out.add(value.text)
         return ex
 
