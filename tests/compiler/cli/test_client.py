@@ -109,7 +109,7 @@ def test_rejections_include_the_reason(package: tuple[ModuleType, Server]) -> No
                 "params": {"type": "Float"},
             }
         ]
-        with pytest.raises(client.ServiceError, match="500: division by zero"):
+        with pytest.raises(client.ServiceError, match="500: internal server error"):
             shop.fail_()
     with pytest.raises(ValueError, match="invalid service URL: 'localhost:80'"):
         client.Client("localhost:80")

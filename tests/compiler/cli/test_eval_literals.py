@@ -111,4 +111,4 @@ def test_the_usual_output_is_still_json_and_its_strings_are_no_code(tmp_path):
 
 def test_a_streamed_file_has_no_literal():
     with pytest.raises(SomaError, match="recover it with `soma import`"):
-        Literals(StoredTypes(), has_escapes=True).of([FileReference("id", 1, "digest").as_value()])
+        Literals(StoredTypes()).of([FileReference("id", 1, "digest").as_value()])

@@ -121,7 +121,8 @@ PAIRS = {
         "public",
     ),
     "a change in a loop": (
-        'rule "r" for old -> new in r where old != () && old.status == "done" { new == old }'
+        'rule "r" for old -> new in r where old != () && old.status == "done" {'
+        " new != () && new.n == old.n && new.status == old.status }"
         "on f(ids: List<String>) { for id in ids { § "
         ' r.set(r[id].id, { ...r[id], n: r[id].n + 1, status: "done" }) } }',
         'require r[id].status == "open" else no',

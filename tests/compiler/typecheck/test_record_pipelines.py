@@ -41,6 +41,15 @@ def outcome(app, name, arguments):
         return f"error: {error}"
 
 
+def with_float_prices(value):
+    """Return arguments as a `Row` parameter receives them: an Int for a Float is converted."""
+    if isinstance(value, list):
+        return [with_float_prices(item) for item in value]
+    if isinstance(value, dict) and type(value.get("price")) is int:
+        return {**value, "price": float(value["price"])}
+    return value
+
+
 @pytest.mark.slow
 def test_results_and_errors_are_those_of_dynamic_code():
     calls = [[rows, 1, ROW] for rows in ROWS] + [[[ROW], odd, odd] for odd in ODD]
@@ -53,4 +62,4 @@ def test_results_and_errors_are_those_of_dynamic_code():
             for arguments in calls:
                 result = outcome(typed, name, arguments)
                 if not result.startswith("error: parameter '"):  # rejected before it runs
-                    assert result == outcome(dynamic, name, arguments)
+                    assert result == outcome(dynamic, name, with_float_prices(arguments))

@@ -174,6 +174,12 @@ def test_matched_signals_are_counted_once() -> None:
     assert found == ["P composition: 1 signal pairs verified, 0 undelivered, 0 orphans"]
 
 
+def test_matched_signals_are_counted_beside_an_orphan() -> None:
+    matched, orphan = composition(f"{SENDER} cell B {{ on ping(n: Int) {{ n }} }}")
+    assert matched == "P composition: 1 signal pairs matched"
+    assert orphan.startswith("W composition: cell 'A' handles signal 'go'")
+
+
 def test_lost_signals_and_orphans() -> None:
     found = composition(f"{SENDER} cell B {{ on pong(n: Int) {{ n }} on _own() {{ 1 }} }}")
     assert found == [

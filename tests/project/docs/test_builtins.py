@@ -46,7 +46,7 @@ def test_each_builtin_has_a_heading_and_the_hidden_ones_come_last() -> None:
 
 def test_the_manual_lists_the_hidden_builtins() -> None:
     text = PAGE.with_name("command-line.md").read_text("utf-8")
-    section = text.partition("## Hidden commands")[2].partition("\n## ")[0]
+    section = text.partition("## Hidden builtins and annotations")[2].partition("\n## ")[0]
     for name, entry in entries().items():
         if entry.is_hidden and name in BUILTINS:
             assert f"`{name}`" in section

@@ -133,7 +133,7 @@ def test_the_command_prints_the_page_of_the_manual(capsys: pytest.CaptureFixture
 
 @pytest.mark.parametrize(
     "command",
-    [*(f"new shop -t {name}" for name in starters()), "new shop --from old.db", "init shop"],
+    [*(f"new shop -t {name}" for name in starters()), "new shop --from old.db"],
 )
 def test_a_new_project_points_to_the_page(
     command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

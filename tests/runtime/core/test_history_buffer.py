@@ -20,6 +20,7 @@ from somart.core.backends.history.line_codec import encode_transitions, retained
 from somart.core.backends.sqlite.disk_health import storage_error
 from somart.core.base import limits
 from somart.core.context.call_context import CallContext
+from somart.core.schema.start import check_schema_blocking
 from somart.standalone.backup import BackupSnapshot
 from somart.standalone.restore import restore
 from tests.support.programs import compile_text
@@ -56,6 +57,7 @@ class GroupCommitApp:
     def open(self) -> None:
         self.engine = StandaloneEngine(self.folder / "data", clock=lambda: self.now)
         self.app = App(SPEC, self.engine)
+        check_schema_blocking(self.app, pytest.fail)  # a backup has the stored schema
 
     def call(self, calls: Calls) -> dict[str, list[int]]:
         """Commits without waiting for the disk; gives all steps that there are then."""

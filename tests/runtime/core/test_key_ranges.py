@@ -49,8 +49,8 @@ CONDITIONS = [
     'k[1] == "a" && k[0] == 9 && k[2] > 1',
     "k[2] == 2",
     "k[0] > 9.5",
-    'k[0] == "x"',
-    "k[0] >= 9 && k[1] < 1",
+    "k[0] == any_string",
+    "k[0] >= 9 && k[1] < any_int",
     "k > cursor",
 ]
 
@@ -68,6 +68,8 @@ def test_a_range_gives_the_result_of_a_scan(output_of):
             s.set((a, b, c), c) }} }} }}
         let all = s.keys + []
         let cursor = (9, "a", 1)
+        let any_string = from_json(to_json("x"))
+        let any_int = from_json("1")
         {compare} first(all)""")
     assert output.splitlines() == ["true"] * 2 * len(CONDITIONS) + ['[-10, "", 1]']
 

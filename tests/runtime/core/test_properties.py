@@ -80,10 +80,10 @@ def test_slot_operations(opened: Open, base: Prop) -> None:
     do(app, lambda s: (s.append("a"), s.append(2)))
     assert do(app, lambda s: (s.list(), s.len(), s.keys())) == (["a", 2], 4, ["2", "true"])
     assert do(app, lambda s: s.as_map()) == {"2": "two", "true": None}
-    do(app, lambda s: s.set("__hidden", 1))
-    assert do(app, lambda s: (s.len(), s.keys(), s.get("__hidden"), s.has("__hidden"))) == (
-        4,
-        ["2", "true"],
+    do(app, lambda s: s.set("__x", 1))
+    assert do(app, lambda s: (s.len(), s.keys(), s.get("__x"), s.has("__x"))) == (
+        5,
+        ["2", "__x", "true"],
         1,
         True,
     )

@@ -74,11 +74,11 @@ class SlotModel(RuleBasedStateMachine):
 
     @rule()
     def look_at_all(self) -> None:
-        visible = {k: self.map[k] for k in sorted(self.map, key=str.encode) if k[:2] != "__"}
-        assert self.slot.keys() == list(visible)
-        assert self.slot.values() == list(visible.values())
-        assert self.slot.list() == (self.log or list(visible.values()))
-        assert self.slot.len() == len(visible) + len(self.log)
+        rows = {k: self.map[k] for k in sorted(self.map, key=str.encode)}
+        assert self.slot.keys() == list(rows)
+        assert self.slot.values() == list(rows.values())
+        assert self.slot.list() == (self.log or list(rows.values()))
+        assert self.slot.len() == len(rows) + len(self.log)
 
     @rule()
     def savepoint(self) -> None:

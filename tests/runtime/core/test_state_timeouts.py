@@ -184,7 +184,7 @@ def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed
                 app.Leases.give_back(entity)
             app.Leases.take(entity)
         app.clock.move(seconds=10)
-        assert app.Leases.times() == [4000, 4000]
+        assert app.Leases.times() == [4000, 4000, 4000]
         with pytest.raises(SomaError, match="Current state: 'lost'"):
             app.Leases.take("__c")
 
@@ -252,7 +252,7 @@ def test_the_mark_of_an_earlier_release_never_stops_a_transition():
     marks = TimeoutMarks(timeouts := keyed_timeouts("A", "s", [fee, expiry]))
     old, new = "A: after 1ms in s #1", next(iter(timeouts))
     assert marks.runs({"runs": {old: [0, 0]}}) == {new: [0, 0]}
-    assert marks.marked({"runs": {}}, new, [0, 0])["runs"] == {old: [0, 0], new: [0, 0]}
+    assert marks.marked({"runs": {}}, new, [0, 0])["runs"] == {new: [0, 0]}
 
 
 def test_entities_are_scanned_only_after_a_version_without_the_timeout(machine, monkeypatch):

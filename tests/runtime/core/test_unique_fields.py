@@ -26,11 +26,6 @@ def test_the_records_of_a_log_are_unique(soma_on):
     assert "unique(email) of slot 'users' violated" in soma_on(source, "run").output
 
 
-def test_a_property_that_the_program_defines_is_not_enforced(soma_on):
-    source = users("unique(email)", 'on run() { put("a", "e")  put("b", "e") }')
-    assert soma_on("cell property unique { }\n" + source, "run") == (0, "2\n", "")
-
-
 def test_weak_consistency_is_rejected(soma_on):
     source = users("persistent, unique(email)", "scale { replicas: 3, consistency: eventual }")
     done = soma_on(source, "check")

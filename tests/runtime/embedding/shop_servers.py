@@ -29,7 +29,7 @@ cell Shop {
     on page() { html("<b>5 €</b>") }
     on nothing() { response(204, "") }
     on fails() { 1 / 0 }
-    on ws(message: String) { map("got", message) }
+    on ws(message: String) [events(stocked)] { map("got", message) }
     on slowly(item: String, ms: Int) { sleep(ms) stock.set(item, ms) ms }
     on _secret() { 1 }
 }

@@ -93,9 +93,14 @@ REQUESTS: list[tuple[str, str, bytes, dict[str, str]]] = [
 
 
 def told(answer: Answer) -> tuple[int, dict[str, str], bytes]:
-    """Return a response without the headers that the server adds."""
+    """Return a response without the headers that the server adds, and with a fixed request id."""
     servers = {"date", "server", "connection", "transfer-encoding", "alt-svc"}
-    return answer.status, {k: v for k, v in answer.headers.items() if k not in servers}, answer.body
+    headers = {k: v for k, v in answer.headers.items() if k not in servers}
+    body = answer.body
+    if request_id := headers.get("soma-request-id"):
+        headers["soma-request-id"] = "ID"
+        body = body.replace(request_id.encode(), b"ID")
+    return answer.status, headers, body
 
 
 def test_each_request_is_served_as_by_a_node(server: Server, node: Server) -> None:

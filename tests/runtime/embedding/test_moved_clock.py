@@ -22,7 +22,7 @@ OFFERS = """
 cell Offers {
     memory {
         offers: Map<String, Int> [persistent, ttl(1h)]
-        log: Log<String> [persistent]
+        log: List<String> [persistent]
     }
 
     on offer(item: String, price: Int) { offers.set(item, price) }

@@ -15,6 +15,7 @@ from somart import std as so
 from somart.core.http.messages.limits import ServeLimits
 from somart.core.http.servers.application import SiteOptions
 from somart.core.http.servers.server import HttpServer
+from somart.core.model.program_spec import Exposure
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.protocols.wire.frames import frame
@@ -85,7 +86,7 @@ class Shop(Cell):
         return None if message == "silent" else {"got": message}
 
 
-PROGRAM = ProgramSpec("shop", (Shop,))
+PROGRAM = ProgramSpec("shop", (Shop,), exposure=Exposure(socket_events=("stocked", "shouted")))
 
 
 def opening_of_a_bus() -> bytes:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 from tests.runtime.http.socket_nodes import HANDSHAKE, node, read_until
 from tests.support.browser import CHROMIUM, opened_browser
 from tests.support.commands import SOMA, run_soma
@@ -103,12 +104,9 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
 
         assert ask("GET", "/add/1/2") == (200, b'{"result": 3}')
         # The dashboard is for local callers, and a proxied client may be anywhere.
-        assert (
-            running.exchange("GET", "/__soma/").status
-            == running.exchange("GET", "/__soma/cluster").status
-            == 200
-        )
         for path in ("/__soma/", "/__soma/cluster"):
+            token = {TOKEN_HEADER: dashboard_token()}
+            assert running.exchange("GET", path, headers=token).status == 200
             status, told = ask("GET", path)
             assert (status, b"forbidden" in told) == (403, True)
         # Only same-origin pages may write.

@@ -23,6 +23,7 @@ from somart.cluster.membership.member_table import (
     SuspicionRefuted,
     first_record,
 )
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 from somart.core.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
 from somart.core.http.messages.message import Request, Response
 from somart.core.http.routes.response_builder import error_reply
@@ -122,10 +123,11 @@ def test_readiness_reports_its_reason() -> None:
 
 def test_cluster_status_is_shown_to_local_clients() -> None:
     node = Standing()
+    token = {TOKEN_HEADER.lower(): dashboard_token()}
     assert answer(node, path="/__soma/cluster", local=False).status == 403
-    shown = json.loads(answer(node, path="/__soma/cluster").body)
+    shown = json.loads(answer(node, path="/__soma/cluster", **token).body)
     assert [member["status"] for member in shown["members"]] == ["alive", "dead"]
-    state = json.loads(answer(node, path="/__soma/state").body)
+    state = json.loads(answer(node, path="/__soma/state", **token).body)
     assert [member["status"] for member in state["nodes"]] == ["alive", "dead"]
     assert state["verdict"]["level"] == "warn"
     assert [item["node"] for item in state["attention"]] == [state["nodes"][1]["id"]]

@@ -11,6 +11,7 @@ import pytest
 import trio
 import trio.testing
 
+from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 from somart.core.http.messages.limits import ServeLimits
 from somart.core.http.servers import socket_streams
 from somart.core.http.servers.application import SiteOptions
@@ -354,7 +355,8 @@ def test_health_ready_and_status_page() -> None:
             server.site.ready = False
             assert (await client.ask("GET", "/__soma/ready"))[0] == 503
             assert (await client.ask("GET", "/__soma/health"))[0] == 200
-            status, headers, page = await client.ask("GET", "/__soma/")
+            token = f"{TOKEN_HEADER}: {dashboard_token()}"
+            status, headers, page = await client.ask("GET", "/__soma/", b"", token)
             assert status == 200
             assert headers["content-type"].startswith("text/html")
             assert b"cell <code>Shop</code>" in page

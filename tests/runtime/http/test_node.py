@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from somart import ProgramSpec
+from somart.core.base.dashboard_token import dashboard_token
 from somart.core.base.version import VERSION
 from somart.core.http.servers.application import served_cell
 from somart.core.node.options import make_parser, options_of
@@ -55,14 +56,16 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
-        assert list(map(said, running.lines[:7])) == [
+        assert list(map(said, running.lines[:8])) == [
             f"soma serve v{VERSION}",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
             "_secret, ws]",
             f"database: {tmp_path}/data/soma.db",
             f"listening on http://localhost:{port}",
-            f"dashboard: http://localhost:{port}/__soma/",
+            f"dashboard: http://localhost:{port}/__soma/?token={dashboard_token()}",
+            "error details: shown to clients on this machine (to hide them, set X-Forwarded-For in "
+            "the proxy or use `soma build`)",
             "---",
         ]
         assert running.exchange("GET", "/add/1/2")[:2] == (200, b'{"result": 3}')

@@ -250,7 +250,7 @@ TYPED = Router(
     [
         ("GET", "/pay/007/007", b"", ["007", 7]),
         ("GET", "/pay?amount=5&to=+49", b"", [" 49", 5]),
-        ("POST", "/pay", b'{"amount": 5.0, "to": 7}', ["7", 5]),
+        ("POST", "/pay", b'{"amount": 5.0, "to": "7"}', ["7", 5]),
         ("POST", "/pay/ann", b"amount=5", ["ann", 5]),
         ("POST", "/note", b'{"text": "a"}', ["a", None]),
         ("GET", "/note/a", b"", ["a", None]),

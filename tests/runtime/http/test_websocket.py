@@ -108,7 +108,7 @@ def test_a_message_is_validated_against_its_type() -> None:
     async def test() -> None:
         async with serving(program=TYPED) as harness:
             client, _ = await connect(harness, SocketServer(harness.site, harness.site.limits))
-            await client.say('{"id": 7}')
+            await client.say('{"id": "7"}')
             assert await client.heard() == '[{"id": "7", "note": null}, 2]'
             await client.say('{"no": 7}')
             answer = json.loads(await client.heard())

@@ -114,7 +114,7 @@ def test_a_query_reads_the_old_shape_after_a_skipped_version(project, monkeypatc
         call("note", 2)
     backfill(project, TOKEN, "orgs,notes", FILL.replace("uuid()", f"to_string({OWN_NOTES} |> len)"))
     monkeypatch.chdir(project.main.parent)
-    for command in ("lint", "explain", "describe", "verify", "build"):
+    for command in ("check", "explain", "doc", "verify", "build"):
         code, output = project.soma(command, project.main)
         assert code == 0, output
         assert "backfill_orgs__" not in output, output

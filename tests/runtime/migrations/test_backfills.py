@@ -340,7 +340,7 @@ def test_the_other_commands_accept_a_backfill(shop, monkeypatch):
     rule = 'rule "counted" for user in users { user.visits >= 0 || user.visits < 0 }\non rows'
     backfill(shop, USED | {"on rows": rule}, "orders,users,used", f"{COPY_VOUCHER}\n{COUNT}")
     monkeypatch.chdir(shop.main.parent)
-    for command in ("check", "lint", "explain", "describe", "verify", "fix", "build"):
+    for command in ("check", "explain", "doc", "verify", "fix", "build"):
         code, output = shop.soma(command, shop.main)
         assert code == 0, output
         assert "backfill_orders__" not in output, output

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 import tarfile
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from somac.cli import run_command
 from somac.formatter import format_text
-from somart import SomaError
-from tests.runtime.migrations.migration_programs import digest_of
+from somart import App, SomaError, StandaloneEngine
+from somart.core.schema.start import check_schema_blocking
+from tests.runtime.migrations.migration_programs import digest_of, spec_of
 from tests.runtime.migrations.migration_steps import (
     TIMES,
     counters,
@@ -131,7 +133,9 @@ def begun(tmp_path):
 
 
 def test_a_migration_that_release_0_2_0_began_finishes_and_gets_a_digest(begun):
-    with opened(counters(TIMES), begun) as app:
+    upgraded = replace(spec_of(counters(TIMES)), states_edition=True)
+    with App(upgraded, StandaloneEngine(begun)) as app:
+        check_schema_blocking(app, print)
         assert sum(type(row) is int for row in stored(app, "cents").values()) == 6
     migrate(counters(TIMES), begun)
     with opened(counters(TIMES), begun) as app:

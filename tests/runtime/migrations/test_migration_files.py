@@ -291,12 +291,13 @@ def test_new_data_that_has_only_states_or_jobs_is_not_migrated(project, memory, 
         assert call("show") == before
 
 
-def test_snapshots_are_no_part_of_the_program(bills):
+def test_snapshots_are_no_part_of_the_program(bills, tmp_path):
     handlers = '    on cash() -> Method { Cash }\n    on draft() -> Bill? [GET "/draft"] { () }\n'
     bills.release(NO_NOTE | {"    on show": f"{handlers}    on show"})
     generated = generate(load(bills.main).program, Manifest())
     types = next(module.text for module in generated.modules if module.filename == "types.py")
-    texts = [generated.client.text, types, bills.soma("describe", bills.main)[1]]
+    assert bills.soma("doc", bills.main, "-o", tmp_path / "site")[0] == 0
+    texts = [generated.client.text, types, (tmp_path / "site" / "index.html").read_text("utf-8")]
 
     async def fetch():
         async with serving(program=bills.spec()) as harness:

@@ -77,23 +77,28 @@ def test_a_field_is_copied_back_only_to_where_it_came_from(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("fields", "result", "more", "row", "verdict"),
+    ("fields", "result", "more", "row", "is_ready"),
     [
-        ("name: String", "{ name: u.name }", "", {"name": "Bo"}, "will not be ready"),
-        ("name: String", "{ name: u.name }", REVERT, {"name": "Bo"}, "has an exact old form"),
-        (f"{FIELDS}, n: Int", "{ ...u, n: len(u.name) }", "", ANN | {"n": 3}, "nodes first"),
+        ("name: String", "{ name: u.name }", "", {"name": "Bo"}, False),
+        ("name: String", "{ name: u.name }", REVERT, {"name": "Bo"}, True),
+        (f"{FIELDS}, n: Int", "{ ...u, n: len(u.name) }", "", ANN | {"n": 3}, True),
     ],
 )
-def test_a_held_node_is_ready_if_it_can_write(tmp_path, capsys, fields, result, more, row, verdict):
+def test_a_held_node_is_ready_if_it_can_write(
+    tmp_path, capsys, fields, result, more, row, is_ready
+):
     first, second = shop(FIELDS), converting(fields, result, more, "[hold]")
-    is_ready = "ready" not in verdict
     (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')
     (tmp_path / "old.cell").write_text(first)
     (tmp_path / "new.cell").write_text(second)
     started(first, tmp_path / "data", "put", "a", ANN)
-    for old, said in (("old.cell", verdict), ("data", "this program" if is_ready else verdict)):
+    for old, said in (("old.cell", "has an exact old form"), ("data", "this program")):
         run_command(["migrate", "--check", str(tmp_path / old), str(tmp_path / "new.cell")])
-        assert capsys.readouterr().out.endswith(f"{said}\n")
+        out, err = capsys.readouterr()
+        if more == REVERT:
+            assert out.endswith(f"{said}\n")
+        else:
+            assert err.startswith("error: migration 1 is held and has no way back")
     with opened(second, tmp_path / "data") as app:
         trio.run(CellRunner(app, app.migrations, app.migrations.cells[0], print).poll)
         assert bool(app.loops.unready()) != is_ready

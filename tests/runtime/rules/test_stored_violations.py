@@ -27,7 +27,10 @@ cell Shop {
     on put(id: String, customer: String, seat: String, n: Int) {
         orders.set(id, { customer: customer, seat: seat, n: n, note: "" })
     }
-    on annotate(id: String) { orders.set(id, { ...orders[id], note: "seen" }) }
+    on annotate(id: String) {
+        let order = orders[id] ?? fail(404, "no order")
+        orders.set(id, { ...order, note: "seen" })
+    }
     on drop(id: String) { orders.delete(id) }
     on register(id: String) { customers.set(id, 0) }
     on fill() {
@@ -161,7 +164,7 @@ def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount, n
         async with backend.deploy(BANK) as shop:
 
             def bypass():
-                shop.app.Shop.deposits.set("a", amount)
+                drive(shop.app.Shop.deposits.set("a", amount))
                 shop.app.rules.forget_unenforced(CURRENT.get())
 
             await shop("announce", "b", 5)

@@ -1,6 +1,7 @@
 """Opens versions of a program on one data directory, as a start does."""
 
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import cache
 
 from somac.check.storage.former_names import former_name_errors
@@ -20,9 +21,9 @@ def compiled(text):
 
 
 @contextmanager
-def started(folder, text):
+def started(folder, text, states_edition=False):
     """Yield the app. `app.warnings` has the lines that its start has logged."""
-    spec = compiled(text)
+    spec = replace(compiled(text), states_edition=True) if states_edition else compiled(text)
     with spec.app_class(spec, StandaloneEngine(folder)) as app:
         app.warnings = []
         check_schema_blocking(app, app.warnings.append)

@@ -35,7 +35,7 @@ def released(tmp_path):
 
 
 def test_strings_and_ints_of_0_2_0_have_their_declared_types(released):
-    with started(*released) as app:
+    with started(*released, states_edition=True) as app:
         paid, amount = app.codecs.of("Plan").read("Paid"), app.codecs.of("Decimal").read("3")
         assert app.call("A", "paying") == 200
         (row,) = app.call("A", "owing", [amount])
@@ -51,7 +51,7 @@ def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
     folder, text = released
     with (
         pytest.raises(SchemaMismatch, match=r"'Free' .* \(400 rows\)"),
-        started(folder, text.replace("Free, ", "")),
+        started(folder, text.replace("Free, ", ""), states_edition=True),
     ):
         pass
 

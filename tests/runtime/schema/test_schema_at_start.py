@@ -56,7 +56,11 @@ BREAKING = [
     ({"remind": "notify"}, "would never run (1 row)", "`on notify(…) [was remind]`"),
     ({"remind(id: Int)": "remind(id: Int, by: Int)"}, "requires `by`", "make new ones optional"),
     ({"later remind(id) [in 1h]": "id"}, "no longer enqueues jobs (1 row)", "keep a `later`"),
-    ({"Item> [persistent]": "Item>"}, "would no longer be stored (3 rows)", "[persistent]"),
+    (
+        {"Item> [persistent]": "Item>"},
+        "would no longer be stored without PostgreSQL (3 rows)",
+        "[persistent]",
+    ),
     ({"Map<String, Item>": "List<Item>"}, "is List<Item> now (3 rows)", "another name"),
 ]
 

@@ -60,11 +60,10 @@ def test_an_example_is_complete(name: str) -> None:
 def test_it_checks_without_errors(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["check", app(name)]) == 0
     out, err = capsys.readouterr()
-    assert "error" not in out.replace("no errors", "")
-    if name.endswith(("/jobqueue", "/pricing", "pricing-paper")):  # `shard` under `strong`
-        assert (err.count("warning:"), err.endswith("soma explain A166\n")) == (1, True)
-    else:
-        assert err == ""
+    assert not [line for line in out.splitlines() if line.startswith("error")]
+    has_strong_shard = name.endswith(("/jobqueue", "/pricing", "pricing-paper"))
+    assert out.count("needs several PostgreSQL databases") == has_strong_shard
+    assert err == ""
 
 
 @pytest.mark.slow

@@ -68,7 +68,6 @@ PROGRAM = ProgramSpec(
         "Chat.history": "The messages of a room that have not expired, oldest first.",
         "_soma_settings": "How long a message stays in the history.",
     },
-    states_edition=True,
     settings=(
         SettingSpec(
             name="CHAT_RETENTION",

@@ -69,7 +69,6 @@ PROGRAM = ProgramSpec(
     comments={
         "JobQueue.claim": "Gives the next job to a worker, or responds with 204 if there is none."
     },
-    states_edition=True,
     settings=(SettingSpec(name="JOB_ATTEMPTS", type="Int [ge(1)]", default=("int", "3")),),
     package=__package__,
     app_class=App,

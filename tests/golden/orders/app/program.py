@@ -74,7 +74,6 @@ PROGRAM = ProgramSpec(
         "Orders.appoint": "Grants a role, effective at the customer's next login.",
         "Orders.paid": "The provider repeats an event until it gets a 200. Its events vary, so they have no record.",
     },
-    states_edition=True,
     exposure=Exposure(offers=(("Orders", "changes", ("order_changed",), False),)),
     package=__package__,
     app_class=App,

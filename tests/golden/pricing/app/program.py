@@ -71,7 +71,6 @@ PROGRAM = ProgramSpec(
         "PricingEngine.confirm": "Each handler is one transaction: for an unknown trade, the 404 also undoes the transition.",
         "PricingEngine.freeze": "Ends the day by freezing the unfinished trades, and returns their number.",
     },
-    states_edition=True,
     package=__package__,
     app_class=App,
 )
