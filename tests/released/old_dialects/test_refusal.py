@@ -239,7 +239,8 @@ def restore(tmp_path, request):
             return ["--data", str(tmp_path / "data")]
         urls = request.getfixturevalue(destination)
         options = ["--key-file", str(key)]
-        for url in [urls] if destination == "database_url" else urls:
+        databases = [urls] if destination == "database_url" else urls
+        for url in databases:
             options += ["--database", url]
         call_soma("restore", backup, *options).check()
         return options
