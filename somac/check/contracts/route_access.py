@@ -89,13 +89,15 @@ def _skipped_rules(context: CheckContext, served: list[Body]) -> Iterator[Diagno
         return
     successors = rights_of(program).successors
     calls = _calls_of(context, set(rules))
+    if not calls:
+        return
     entries = {id(body.root) for body in served}
 
     def helpers(body: Body) -> Iterator[Body]:
         """Another route answers for its own calls."""
         return (callee for callee in successors(body) if id(callee.root) not in entries)
 
-    for route in served if calls else ():
+    for route in served:
         own = rules.get(id(route.root), AccessPolicy())
         for body in context.effects.graph.reachable([route], helpers):
             for node, callee in list(calls.get(id(body.root), ())):

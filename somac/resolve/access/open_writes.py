@@ -42,7 +42,8 @@ def open_writes(program: Program) -> Iterator[OpenWrite]:
         by_slot.setdefault(id(policy.slot), []).append(policy)
     for policies in by_slot.values():
         faults: dict[tuple[int, bool], list[str]] = {}
-        for operation in ("insert",) if policies[0].slot.type.name == "List" else WRITES:
+        possible = ("insert",) if policies[0].slot.type.name == "List" else WRITES
+        for operation in possible:
             if fault := _fault(program, policies, operation):
                 faults.setdefault((policies.index(fault[0]), fault[1]), []).append(operation)
         for (position, is_unnamed), operations in faults.items():

@@ -42,13 +42,17 @@ def partial_reads(program: Program) -> Iterator[PartialRead]:
         if not check.read.is_stored  # a `set` over a hidden row fails
         if not (is_accepted(program, check) or is_row_of_run(program, check.read))
     ]
+    if not wanted:
+        return
     checks = (*absence_checks(program), *deciding_reads(program))
     optional = {id(node) for check in checks for node in check.read.nodes}
-    for call in acting_calls(program) if wanted else ():
+    for call in acting_calls(program):
         roots = {id(body.root) for body in call.bodies}
         own = [check for check in wanted if id(check.entry.root) in roots]
         by_node = {id(node): check for check in own for node in check.read.nodes}
-        for step in call.steps if by_node else ():
+        if not by_node:
+            continue
+        for step in call.steps:
             check = by_node.get(id(step.operation.node))
             if check is None or any(map(is_exempt, step.running)):
                 continue
@@ -201,7 +205,8 @@ class _Selection(NamedTuple):
             return not is_privilege(atom) or any(implies(fact, atom) for fact in known)
         if atom.is_negated and not atom.constants:  # not being banned
             return True
-        selecting = [x for x in (self.filters if self.is_keyed else on_columns) if _is_selecting(x)]
+        relevant = self.filters if self.is_keyed else on_columns
+        selecting = [test for test in relevant if _is_selecting(test)]
         if any(atom.under(CALLER) & test.paths for test in selecting):
             return True
         if any(atom.slots & test.slots and test.under(CALLER) for test in self.filters):

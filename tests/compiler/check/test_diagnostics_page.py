@@ -36,7 +36,9 @@ def test_every_code_has_a_title_and_an_explanation() -> None:
 
 
 def test_the_page_says_why_each_piece_of_advice_is_no_error() -> None:
-    assert {code for code, info in CODES.items() if "This is advice: " in info.explanation} == ADVICE
+    assert {
+        code for code, info in CODES.items() if "This is advice: " in info.explanation
+    } == ADVICE
 
 
 @pytest.mark.parametrize("code", LIMITS)

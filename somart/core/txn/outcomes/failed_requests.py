@@ -58,7 +58,8 @@ def tested(value: T, field: str) -> T:
     """Note that code reads `field` of a value, or of the items of a List, and return the value."""
     transaction = CURRENT.get(None)
     if transaction is not None and transaction.failed_requests is not None:
-        for item in value if isinstance(value, list) else [value]:
+        items = value if isinstance(value, list) else [value]
+        for item in items:
             if type(item) is dict:
                 transaction.failed_requests.note_read(item, field)
     return value
