@@ -53,6 +53,18 @@ def infer_workflows(sequential: Program) -> ProgramTypes:
     return ProgramTypes(sequential, only={id(body.root) for body in graph.reachable(roots)})
 
 
+@per_program
+def infer_sequentially(program: Program) -> ProgramTypes:
+    """Return the types of a program whose workflows are read as sequential code."""
+    lowered = infer(program)
+    if program.sequential is None:
+        return lowered
+    graph = call_graph(program.sequential)
+    shared = {id(body.root) for body in lowered.signatures.graph.bodies}
+    differing = graph.reaching(body for body in graph.bodies if id(body.root) not in shared)
+    return ProgramTypes(program.sequential, {id(body.root) for body in differing}, lowered)
+
+
 def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
     seen = set()
     for mismatch in mismatches:
@@ -66,16 +78,21 @@ class ProgramTypes:
     """The type of each expression, and the `mismatches` body by body.
 
     `[native]` handlers have a type system of their own, so only their signatures are used.
-    `only` limits the check to the bodies with these roots, and must include their callees.
+    `only` limits the check to the bodies with these roots, and must include their callees, unless
+    those are `known` from another reading of the program.
     """
 
-    def __init__(self, program: Program, only: set[int] | None = None) -> None:
+    def __init__(
+        self, program: Program, only: set[int] | None = None, known: ProgramTypes | None = None
+    ) -> None:
         self._only = only
         self.signatures = Signatures(program)
         self.declarations = self.signatures.declarations
         self.facts = NodeFacts()
         self._contexts: dict[int, BodyContext] = {}
         self.mismatches: list[Mismatch] = []
+        if known is not None:
+            self._adopt(known)
         self._sequential = None
         if program.sequential is not None:
             reading = infer_workflows(program.sequential)
@@ -96,6 +113,16 @@ class ProgramTypes:
                 self.mismatches += self._callback(job.callee, job.failed, t.MAP)
         if program.sequential is not None:
             self.mismatches += (x for x in reading.mismatches if program.is_in_workflow(x.span))
+
+    def _adopt(self, known: ProgramTypes) -> None:
+        """Start from copies of what is known, without the results that are to be inferred."""
+        for own, given in ((self.facts, known.facts), (self.signatures, known.signatures)):
+            for name, table in list(vars(own).items()):
+                if isinstance(table, dict | set):
+                    setattr(own, name, copy(getattr(given, name)))
+        for root in self._only or ():
+            self.signatures.results.pop(root, None)
+        self.mismatches += known.mismatches
 
     def _covers(self, body: Body) -> bool:
         return self._only is None or id(body.root) in self._only

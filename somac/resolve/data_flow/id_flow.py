@@ -116,12 +116,22 @@ class _IdFlow:
             found.pop(table + IN_VALUES, None)
         return found
 
+    def _propagate_parts(self) -> None:
+        """Follow the ids from the bodies that draw them, until no variable gains one."""
+        bodies = {id(body.root): body for body in self._bodies}
+        draws = self._effects.in_bodies(self._bodies, Effect.NEXT_ID)
+        pending = {id(draw.body.root) for draw in draws}
+        while pending:
+            if (body := bodies.get(pending.pop())) is None:  # a test
+                continue
+            for (root, name), value in self._assignments(body):
+                if gained := self._parts(body, value) - self._id_parts[root, name]:
+                    self._id_parts[root, name] |= gained
+                    readers = self._graph.callers(body) if name == _RESULT else ()
+                    pending.update([root], (id(edge.caller.root) for edge in readers))
+
     def writes(self) -> Iterator[IdWrite]:
-        flows = [(body, *flow) for body in self._bodies for flow in self._assignments(body)]
-        size = -1
-        while size != (size := sum(map(len, self._id_parts.values()))):
-            for body, target, value in flows:
-                self._id_parts[target] |= self._parts(body, value)
+        self._propagate_parts()
         for body in self._bodies:
             for write in self._effects.own(body, Effect.WRITE_SLOT):
                 if write.slot is not None and write.args and write.name != "delete":

@@ -38,7 +38,7 @@ from ..conversions import COMPUTED_NAMES, Action
 from ..declarations import Declarations
 from ..findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
 from ..model import Type
-from ..program_types import ProgramTypes, infer
+from ..program_types import ProgramTypes, infer_sequentially
 from ..rules.generics import bound_types, exact_result, has_int_key_variable
 from ..rules.members import POSITIONAL_INDEX
 from ..rules.operators import compared_enums, time_function
@@ -82,7 +82,7 @@ class _Effect(Frozen):
 
 def lost_types(program: Program) -> list[Trap]:
     """Return a finding for each operation whose result depends on a type that was lost."""
-    types = infer(program.sequential or program)  # a type that is lost stays lost across a step
+    types = infer_sequentially(program)  # a type that is lost stays lost across a step
     if types.mismatches:
         return []
     warnings: dict[int, Trap] = {}
