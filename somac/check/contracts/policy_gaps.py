@@ -13,11 +13,13 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, slots_of
 from ...resolve.access.absence_checks import absence_checks, deciding_reads
 from ...resolve.access.audiences import is_public_slot
+from ...resolve.access.condition_shapes import CALLER, atoms_in
 from ...resolve.access.defeated_checks import is_accepted
 from ...resolve.access.ignored_callers import ignored_callers
 from ...resolve.access.open_writes import open_writes
 from ...resolve.access.partial_loops import partial_loops
 from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
+from ...resolve.access.shape_reader import alternatives_of
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.routes import is_published
@@ -203,8 +205,10 @@ def _untyped_claims(context: CheckContext, policies: list[RowPolicy]) -> Iterato
                     types[claim_name(claim)] = kind
         fields = ", ".join(f"{name}: {kind}" for name, kind in types.items()) or "…"
         reader = "the tenant" if policy.node.of_tenant else f'policy "{policy.node.name}"'
-        message = (
-            f"{reader} reads claims that have no declared type: one with a wrong"
-            " name or type denies every row"
-        )
-        yield diagnose("W125", message, first, f"declare `cell type Claims {{ {fields} }}`")
+        message = f"{reader} reads claims that have no declared type: one with a wrong name or type"
+        fix = f"declare `cell type Claims {{ {fields} }}`"
+        tests = atoms_in(alternatives_of(context.program, policy))
+        if any(test.is_negated and test.under(f"{CALLER}.claims") for test in tests):
+            yield error("E554", "invalid_policy", f"{message} passes its test", first, fix)
+        else:
+            yield diagnose("W125", f"{message} denies every row", first, fix)

@@ -8,9 +8,11 @@ from somart.core.values.response_marker import REDIRECT_STATUSES
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
+from ...resolve.code.bodies import Body
 from ..context import CheckContext
 from .findings import BuiltinUse, builtin_uses, trap
 from .host_flow import HostFlow
+from .untrusted_urls import is_stored_by_client
 
 
 def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
@@ -20,7 +22,7 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         for use in builtin_uses(context, body):
             addresses = _unchecked_addresses(use)
-            if addresses and any(HostFlow(context).reaches(body, to) for to in addresses):
+            if any(_is_chosen_by_client(context, body, address) for address in addresses):
                 message = "a client can choose the site to which this redirects"
                 fix = (
                     'write `redirect(…, "/")`, which uses "/" for an address on another site; if'
@@ -28,6 +30,12 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
                 )
                 # No edit: it would break a redirect to another site that the program has checked.
                 yield trap("A496", message, use.node, fix)
+
+
+def _is_chosen_by_client(context: CheckContext, body: Body, address: n.Expr) -> bool:
+    if isinstance(address, n.Call) and address.name == "external_url":
+        return False
+    return HostFlow(context).reaches(body, address) or is_stored_by_client(context, body, address)
 
 
 def _unchecked_addresses(use: BuiltinUse) -> list[n.Expr]:

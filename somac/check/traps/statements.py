@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import misspelt
-from ...frontend.catalogue.builtins import Effect, has_trait
+from ...frontend.catalogue.builtins import RESPONSE_BUILDERS, Effect, has_trait
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
@@ -30,6 +30,8 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         for value in discarded(body, nodes):
             if _has_no_effect(context, body, value):
                 fix = "assign or return it: values are immutable; `let _ = …` discards it"
+                if isinstance(value, n.Call) and value.name in RESPONSE_BUILDERS:
+                    fix = "write `return` before it, or reject the request with `fail(…)`"
                 yield trap("A428", "the result of this expression is not used", value, fix)
     yield from _reordered_arguments(context, body, nodes)
     if not kinds & {n.Match, n.For}:

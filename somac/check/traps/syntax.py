@@ -20,7 +20,6 @@ _NEUTRAL = {"+": ("0", "0.0", '""', "[]"), "-": ("0", "0.0"), "*": ("0", "1"), "
 """For each operator, the left operands that make sense only as the default of a `??`."""
 _SIGN_ON_NEW_LINE = re.compile(r"\n[ \t]*-\(*\Z")
 _NAME_IN_BRACES = re.compile(r"\{ *[a-z_]\w* *\}")
-_CLOSING = re.compile(r'\s*[,)}\]\w"]')
 _BROKEN_AFTER_WORD = re.compile(r"\w+[ \t]*(?://.*)?\n")
 
 
@@ -84,10 +83,7 @@ def _name_in_braces(node: n.Lambda | n.Arm) -> Iterator[Diagnostic]:
         case n.Block((n.ExprStmt(n.Name(name)),)) if _NAME_IN_BRACES.fullmatch(body.span.text):
             message = f"`{{ {name} }}` is a block here, so its value is `{name}` and not a record"
             fix = f"write `{{ {name}: {name} }}` for a record, or remove the braces"
-            # Without the braces, a following `[`, `(` or operator would apply to the name.
-            is_last = _CLOSING.match(body.span.source.text, body.span.end)
-            edits = [Edit(body.span.start, body.span.end, name)] if is_last else []
-            yield trap("A483", message, body, fix, *edits)
+            yield trap("A483", message, body, fix)
 
 
 def _percent(node: n.Percent) -> Iterator[Diagnostic]:

@@ -1,12 +1,13 @@
 """Error statuses that a handler returns after a write, which the rollback of its call undoes.
 
-Only a write on every path to the response counts, and only a status that the call is sure to have
-there. Whatever else writes before an error status is rolled back without a diagnostic.
+A write counts if it is on every path to the response, or if every path from it ends in an error
+status. A status counts only if the call is sure to have it there. Whatever else writes before an
+error status is rolled back without a diagnostic.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from somart.core.values.response_marker import FIRST_ERROR_STATUS
@@ -32,16 +33,21 @@ _CONDITIONAL = ("&&", "||", "??")
 
 
 class _Path(NamedTuple):
-    """A point that execution can reach, and a `write` that has certainly run by then."""
+    """A point that execution can reach, and a `write` that has certainly run by then.
+
+    `possible` has the ids of the nodes that may have written.
+    """
 
     write: Operation | None = None
+    possible: frozenset[int] = frozenset()
 
 
 class _Result(NamedTuple):
-    """An expression that a body may return, and a `write` that has certainly run by then."""
+    """An expression that a body may return, with the writes of the `_Path` to it."""
 
     node: n.Node
     write: Operation | None
+    possible: frozenset[int]
 
 
 def check_undone_writes(context: CheckContext) -> Iterator[Diagnostic]:
@@ -51,8 +57,13 @@ def check_undone_writes(context: CheckContext) -> Iterator[Diagnostic]:
         if not (rolls_back_on_error(context.program, body) and _has_clients(context, body)):
             continue
         keep = f"to keep the write, declare `[{COMMIT_ON_ERROR}]` on '{body.name}'"
+        futile = writes.futile_writes(body)
         for result in writes.results(body):
-            if found := writes.error_after_write(body, result, {}):
+            if lost := next((node for node in futile if id(node) in result.possible), None):
+                place = f"{lost.span.source.path}:{lost.site.line}"
+                message = f"this error status always undoes the write at {place}"
+                yield trap("A481", message, result.node, f"remove the write; {keep}")
+            elif found := writes.error_after_write(body, result, {}):
                 status, write = found
                 place = f"{write.node.span.source.path}:{write.node.site.line}"
                 message = f"this responds with {status} after the write at {place}"
@@ -105,6 +116,16 @@ class _DefiniteWrites:
 
     def results(self, body: Body) -> list[_Result]:
         return self.flow(body).results
+
+    def futile_writes(self, body: Body) -> list[n.Node]:
+        """Return the writes after which the body can return nothing but an error status."""
+        flow, kept, undone = self.flow(body), set[int](), set[int]()
+        for result in flow.results:
+            node = flow.definition(result.node)
+            is_fixed = node is not None and _has_fixed_status(result._replace(node=node))
+            is_error = node is not None and is_fixed and self._error_status(body, node, {})
+            (undone if is_error else kept).update(result.possible)
+        return [node for node in self._context.resolution.nodes(body) if id(node) in undone - kept]
 
     def error_after_write(
         self, body: Body, result: _Result, params: Mapping[str, int]
@@ -162,6 +183,9 @@ class _Flow:
         self._context, self._writes, self._body = context, writes, body
         self._nodes = context.resolution.nodes(body)
         self._dropped = set(map(id, discarded(body, self._nodes)))
+        effects = context.effects
+        calls = (e.node for e in effects.graph.steps(body) if effects.summary(e.callee) & _WRITES)
+        self._writing = {*map(id, calls), *(id(one.node) for one in effects.own(body, _WRITES))}
         self._found: list[_Result] = []
         self.results: list[_Result] = []
 
@@ -214,7 +238,7 @@ class _Flow:
                 return self._batches(node, path, is_result)
         path = self._evaluate(node, path)
         if is_result and path is not None:
-            self._found.append(_Result(node, path.write))
+            self._found.append(_Result(node, *path))
         return path
 
     def _branches(
@@ -224,7 +248,8 @@ class _Flow:
         reached = [end for end in ends if end is not None]
         if not reached:
             return None
-        return reached[0] if all(end.write for end in reached) else _Path()
+        write = reached[0].write if all(end.write for end in reached) else None
+        return _Path(write, frozenset().union(*(end.possible for end in reached)))
 
     def _batches(self, each: n.Each, path: _Path, is_result: bool) -> _Path | None:
         """No rollback undoes a batch, so any write in one counts."""
@@ -236,21 +261,29 @@ class _Flow:
     def _evaluate(self, node: n.Node, path: _Path) -> _Path | None:
         """Return the path after a node that is no branch, and whose parts are no results."""
         match node:
-            case n.Lambda() | n.Try() | n.Refusal():
+            case n.Refusal():
                 return path
+            case n.Lambda() | n.Try():
+                return self._with_possible(path, walk(node))
             case n.For(_, first, optional) | n.While(first, optional):
-                self._visit(optional, after := self._visit(first, path))
+                after = self._visit(first, self._with_possible(path, walk(optional)))
+                self._visit(optional, after)
                 return after
-            case n.Binary(op, first, _) if op in _CONDITIONAL:
-                return self._visit(first, path)
+            case n.Binary(op, first, optional) if op in _CONDITIONAL:
+                return self._visit(first, self._with_possible(path, walk(optional)))
         after = path
         for child in children(node):
             after = self._visit(child, after)
         if after is None or self._is_failure(node):
             return None
         if isinstance(node, n.Propagate):
-            self._found.append(_Result(node, after.write))
-        return _Path(after.write or self._write_at(node))
+            self._found.append(_Result(node, *after))
+        after = after._replace(write=after.write or self._write_at(node))
+        return self._with_possible(after, [node])
+
+    def _with_possible(self, path: _Path, nodes: Iterable[n.Node]) -> _Path:
+        """Return a path on which these nodes may have run."""
+        return path._replace(possible=path.possible | (self._writing & set(map(id, nodes))))
 
     def _is_failure(self, node: n.Node) -> bool:
         is_named = isinstance(node, n.Call) and node.name == "fail"

@@ -55,6 +55,12 @@ def check_untrusted_urls(context: CheckContext) -> Iterator[Diagnostic]:
         yield trap("A520", message, request.node, fix)
 
 
+def is_stored_by_client(context: CheckContext, body: Body, url: n.Node) -> bool:
+    """Return whether the host of a URL may come from what a client has written to a slot."""
+    flow = _UrlFlow(context)
+    return any(map(flow.client_entry, flow.slot_reads(_Source(body, url))))
+
+
 class _UrlFlow:
     """Finds where values come from. It does not tell the callers of a handler apart."""
 
@@ -68,6 +74,13 @@ class _UrlFlow:
             if isinstance(node, n.Name) and self._hosts.is_client_input(body, node.name):
                 return body
         return None
+
+    def slot_reads(self, url: _Source) -> Iterator[_Source]:
+        """Yield the reads of slots from which a URL may come."""
+        for source in self._origins([url]):
+            operation = self._context.effects.at(source.body, source.node)
+            if operation is not None and operation.slot is not None:
+                yield source
 
     def has_option(self, request: Operation) -> bool:
         """Return whether the options of a request may state `untrusted`, with either value."""

@@ -34,6 +34,8 @@ def check_unused_values(context: CheckContext, body: Body) -> Iterator[Diagnosti
         if type(node) is n.Let and _is_unread(scopes, node):
             if _is_futile(context, body, node.value):
                 fix = f"use `{node.name}`, or remove the declaration"
+                if context.types.of(node.value).kind == "Bool":
+                    fix = f'write `require {node.name} else 403 "…"`, or else use `{node.name}`'
                 yield trap("A512", f"the value of `{node.name}` is never used", node, fix)
         elif type(node) is n.Call and node.name == "merge" and len(node.args) == 2:
             yield from _overwritten_fields(context, *node.args)

@@ -30,7 +30,7 @@ from ...load import read_source
 from ...resolve.annotations.routes import served_cell
 from .folder_programs import FolderPrograms, Texts
 
-_FIXED_TRAPS = ("A483", "A484", "A503", "A504", "A505", "A506", "A507", "W420")
+_FIXED_TRAPS = ("A484", "A503", "A504", "A505", "A506", "A507", "W420")
 
 
 def fix_project(folder: FolderPrograms) -> tuple[Fix, ...]:

@@ -16,6 +16,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program, per_program, sections
+from ..annotations.access_control import PUBLIC
 from ..code.bodies import Body
 from ..code.call_syntax import literal_string
 from ..code.effects import Operation, combined, effects_of
@@ -63,6 +64,7 @@ class AbsenceCheck(NamedTuple):
     skips the action together with its guard. A condition that `is_handover` is no test itself, but
     passes a value to a job or a later step, which may test it. One that `is_incidental` avoids
     only the rejections of helpers that use slots, such as the 404 of a lookup for the response.
+    One that `skips_write` is a write that the call leaves out without the row, and yet succeeds.
     """
 
     entry: Body
@@ -74,6 +76,7 @@ class AbsenceCheck(NamedTuple):
     only_guards_items: bool = False
     is_handover: bool = False
     is_incidental: bool = False
+    skips_write: bool = False
 
 
 def absence_checks(program: Program) -> list[AbsenceCheck]:
@@ -111,6 +114,15 @@ class _Exit(NamedTuple):
     first_reads: frozenset[str] = frozenset()  # those that no earlier code has made
 
 
+class _SlotWrite(NamedTuple):
+    """A write of a protected `row`, which takes effect only if the `needed` reads find theirs."""
+
+    node: n.Node
+    slot: n.Slot
+    row: str
+    needed: frozenset[str]
+
+
 @dataclass
 class _Frame:
     body: Body
@@ -129,6 +141,7 @@ class _Finder:
         self._reads: dict[str, HiddenRead] = {}
         self._found: list[AbsenceCheck] = []
         self._writes: list[AbsenceCheck] = []
+        self._slot_writes: list[_SlotWrite] = []
         self._present: frozenset[str] | None = frozenset()
         self._armed: list[_Armed] = []
         """The checks that count as soon as one of some effects follows without the row."""
@@ -149,7 +162,27 @@ class _Finder:
     def deciding_reads(self) -> list[AbsenceCheck]:
         """Call this after `checks`. `partial_loops` judges the loops that act on each row."""
         direct = (x for x in self._found if not (x.only_guards_items or x.is_incidental))
-        return [*direct, *self._writes]
+        return [*direct, *self._writes, *self._skipped_writes()]
+
+    def _skipped_writes(self) -> Iterator[AbsenceCheck]:
+        """Yield the writes that need a row, where a user's own rows cannot be all that is meant.
+
+        That is so for a public route that ignores its caller, such as a webhook, and for a call
+        that writes another row of the slot anyway, such as a transfer.
+        """
+        handler, unconditional = self._entry.handler, self._present or frozenset()
+        is_public = handler is not None and PUBLIC in handler.annotations
+        ignores_caller = is_public and handler is not None and not self._program.requests(handler)
+        for write in self._slot_writes:
+            for name in sorted(write.needed - unconditional):
+                read = self._reads[name]
+                is_half_done = write.row == name and any(
+                    other.slot is write.slot and other.row != name and other.needed <= unconditional
+                    for other in self._slot_writes
+                )
+                if read.key and (ignores_caller or is_half_done):
+                    check = AbsenceCheck(self._entry, read, write.node, False)
+                    yield check._replace(per_user=read.per_user, skips_write=True)
 
     def _new(self, *operands: Flow) -> Flow:
         return opaque(f"#{next(self._numbers)}", operands)
@@ -262,6 +295,9 @@ class _Finder:
         if slot is None or sees_all or not restricting(self._program, slot):
             return result
         name = f"{id(slot)}[{args[0].text if args else self._new().text}]"
+        if operation.effects & Effect.WRITE_SLOT and self._present is not None:
+            needed = self._present | ({name} if operation.name == "delete" else set())
+            self._slot_writes.append(_SlotWrite(operation.node, slot, name, needed))
         if operation.name in ("set", "append"):
             if name in self._reads:
                 self._reads[name].is_stored = True

@@ -64,9 +64,8 @@ def _fault(
             return None if is_closed else (own[0], True)
         suspects = named
     else:
-        # `{ true }` and `{ row.amount > 0 }` evidently say nothing about callers.
         unnamed = (x for x in own if not (named_operations(x.node) or x.node.of_changes))
-        suspects = [x for x in unnamed if _mentions_caller(program, x) and not x.node.of_tenant]
+        suspects = [x for x in unnamed if _is_about_readers(program, x) and not x.node.of_tenant]
     if not suspects or any(ANY_CALLER in policy.node.annotations for policy in own):
         return None
     # Nobody can change a hidden row.
@@ -76,8 +75,10 @@ def _fault(
     return (suspects[0], False) if is_open else None
 
 
-def _mentions_caller(program: Program, policy: RowPolicy) -> bool:
-    return any(atom.under(s.CALLER) for atom in s.atoms_in(alternatives_of(program, policy)))
+def _is_about_readers(program: Program, policy: RowPolicy) -> bool:
+    """`{ true }` and `{ row.amount > 0 }` are not, but `[public] … { row.published }` is."""
+    atoms = s.atoms_in(alternatives_of(program, policy))
+    return any(policy.is_public or atom.under(s.CALLER) for atom in atoms)
 
 
 def _for_anybody(program: Program, policy: RowPolicy, operation: str) -> Alternatives:

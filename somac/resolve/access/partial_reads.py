@@ -39,7 +39,7 @@ def partial_reads(program: Program) -> Iterator[PartialRead]:
     wanted = [
         check
         for check in deciding_reads(program)
-        if not check.read.is_stored  # a `set` over a hidden row fails
+        if check.skips_write or not check.read.is_stored  # a `set` over a hidden row fails
         if not (is_accepted(program, check) or is_row_of_run(program, check.read))
     ]
     if not wanted:

@@ -5,17 +5,19 @@ The runtime decides whether such an expression has the value of a failed request
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from somart.core.model.http_options import OUTCOME_FIELDS
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Builtin, Effect
 from ...frontend.program import Program, per_program
 from ..code.bodies import Body
 from ..code.call_syntax import literal_string
 from ..code.effects import effects_of
 from ..code.jobs import job_calls
+from ..code.scopes import Scopes
 
 
 def may_test_requests(program: Program, body: Body) -> bool:
@@ -38,6 +40,7 @@ def outcome_reads(program: Program, body: Body) -> dict[int, str]:
 
 def _outcome_reads(program: Program, body: Body) -> Iterator[tuple[int, str]]:
     resolution = effects_of(program).resolution
+    shown = _only_shown(resolution.scopes(body), resolution.nodes(body))
     for node in resolution.nodes(body):
         name: str | None
         match node:
@@ -49,8 +52,22 @@ def _outcome_reads(program: Program, body: Body) -> Iterator[tuple[int, str]]:
                 name = literal_string(key)
             case _:
                 continue
-        if name is not None and name in OUTCOME_FIELDS:
+        if name is not None and name in OUTCOME_FIELDS and id(node) not in shown:
             yield id(subject), name
+
+
+def _only_shown(scopes: Scopes, nodes: Sequence[n.Node]) -> set[int]:
+    """Return the ids of the values that are only printed, put into a string, or not used at all."""
+    printed = (node for node in nodes if isinstance(node, n.Call) and node.name == "print")
+    shown = {id(part) for call in printed for part in walk(call)}
+    shown |= {id(node.expr) for node in nodes if isinstance(node, n.Hole)}
+    captured = {var for function in scopes.functions.values() for var in function.copies}
+    for node in reversed(nodes):  # uses come after their declaration
+        if isinstance(node, n.Let) and (var := scopes.var(node)) not in captured:
+            uses = (use for use in nodes if isinstance(use, n.Name) and scopes.var(use) is var)
+            if all(id(use) in shown for use in uses):
+                shown.add(id(node.value))
+    return shown
 
 
 def _looks_up_key(builtin: Builtin | None) -> bool:
