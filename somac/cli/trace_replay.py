@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from somart.core.txn.machines.entity_state_machine import Machine
     from somart.core.txn.program import ProgramSpec
 
+    from ..verify.results.report import VerifyReport
+
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]
 Steps = Sequence[tuple[str, str, Takers]]
@@ -77,24 +79,36 @@ def app_under_test(spec: ProgramSpec) -> App:
 
 
 def is_violated(source: Path, machine: str, claim: str) -> bool:
-    """Return whether the verifier refutes a property of a machine, or has a finding on replicas.
+    """Return whether the verifier refutes a property of a machine.
 
     A replay cannot tell: a guard may reject its guessed arguments, and the path to a deadlock is
     still there after the fix. Raises ValueError if the program cannot be verified.
     """
+    return any(
+        (result.machine, verdict.property) == (machine, claim) and not verdict.passed
+        for result in _verified(source).temporal
+        for verdict in result.verdicts
+    )
+
+
+def occurs_on_replicas(source: Path, machine: str, violation: Sequence[str]) -> bool:
+    """Return whether the verifier finds a violation on the replicas of a machine.
+
+    Raises ValueError if the program cannot be verified.
+    """
+    return any(
+        result.machine == machine and tuple(violation) in result.violations
+        for result in _verified(source).survivals
+    )
+
+
+def _verified(source: Path) -> VerifyReport:
     if (unit := read_runnable(str(source))) is None:
         raise ValueError(f"cannot read {source}")
     report = verify([unit.program], unit.manifest, delivers)
     if any(diagnostic.severity is Severity.ERROR for diagnostic in report.diagnostics):
         raise ValueError(f"cannot verify {source}")
-    if not report.passed:
-        report = with_liveness(report, unit.program, unit.manifest, None)
-    for result in report.temporal:
-        for verdict in result.verdicts:
-            if (result.machine, verdict.property) == (machine, claim):
-                return not verdict.passed
-    on_replicas = (result for result in report.survivals if result.machine == machine)
-    return any(claim == found.text for result in on_replicas for found in result.counterexamples)
+    return report if report.passed else with_liveness(report, unit.program, unit.manifest, None)
 
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:

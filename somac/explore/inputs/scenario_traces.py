@@ -40,7 +40,7 @@ from ..model.program_state import Action, State
 from ..model.progress import HandlerTimeout
 from ..model.properties import StateProperty
 from ..model.trace_runner import NodeModel, Trace
-from ..model.trace_step import TraceEvent, starts_from_test
+from ..model.trace_step import TEST_DATA, TraceEvent, starts_from_test
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
@@ -268,7 +268,7 @@ class _Recorder:
         self._state = state
         self._direct_writes += 1
         writes = "direct write" if self._direct_writes == 1 else "direct writes"
-        description = f"start with the data of {self._title} after {self._direct_writes} {writes}"
+        description = f"{TEST_DATA} {self._title} after {self._direct_writes} {writes}"
         self._model.world.test_states[description] = state
         self.traces.append([TraceEvent(description, kind="test data")])
 

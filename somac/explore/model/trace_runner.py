@@ -12,7 +12,7 @@ from somart.core.errors import SomaError
 from .actions import ActionGenerator
 from .program_state import Action, ActionResult, State
 from .properties import Decided, StateProperty, decided_by
-from .trace_step import Script, TraceEvent, parse_call
+from .trace_step import TEST_DATA, Script, TraceEvent, parse_call
 
 BRANCHES_MAX = 2_000
 """Maximum number of states that a replay follows, if its steps leave outcomes open."""
@@ -124,13 +124,14 @@ class NodeModel:
     def replay(self, prop: StateProperty, titles: Iterable[str]) -> str:
         """Return why `prop` is violated after the steps with these titles, or "" if it holds.
 
-        All outcomes of requests are tried. A step that the program rejects changes nothing. Raises
-        ValueError for a step that is not enabled.
+        All outcomes of requests are tried. A step that the program rejects changes nothing, and
+        neither does a job or timer that a fix has prevented. Raises ValueError for a call that
+        clients cannot make, or the data of an unknown test.
         """
         reached = {self.start: 0}
         for title in titles:
             steps = [step for state in reached for step in self._steps_titled(state, title)]
-            if not steps and not self._may_be_skipped(title):
+            if not steps and (parse_call(title) or title.startswith(TEST_DATA)):
                 raise ValueError(f"this step is not enabled: {title}")
             reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached
         verdicts = (self.decided(state, node) for state, node in reached.items())
@@ -161,10 +162,6 @@ class NodeModel:
     def located(self, event: TraceEvent, node: int) -> TraceEvent:
         """Return `event` as it is reported for a node."""
         return event
-
-    def _may_be_skipped(self, title: str) -> bool:
-        """Return whether a replay may omit a step with this title if it is not enabled."""
-        return False
 
     def complete(self, prop: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
         """Return a trace with these client calls, or a prefix of them, that violates `prop`.

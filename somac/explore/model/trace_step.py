@@ -13,6 +13,7 @@ from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.byte_strings import base64_of
 
 RESTART = "the program is restarted"
+TEST_DATA = "start with the data of"
 RESUMED = "the `each` runs to its end"
 DELIVERY = "receives the writes of"
 NO_RESPONSE = "no response"

@@ -149,9 +149,6 @@ class ReplicaModel(NodeModel):
     def located(self, event: TraceEvent, node: int) -> TraceEvent:
         return event if event.wait else replace(event, node=NODE_NAMES[node])
 
-    def _may_be_skipped(self, title: str) -> bool:
-        return title in _DELIVERIES
-
     def events(self, state: ClusterState, node: int) -> list[Action]:
         """Return a node's jobs, timers and deliveries. The first node leads `strong` cells."""
         self.world.load_state(state.nodes[node].facts)

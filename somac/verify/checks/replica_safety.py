@@ -135,7 +135,17 @@ class _ReplicationChecker:
             (*duplicate_ids, *checks),
             tuple(self.counterexamples),
             headline=first,
+            violations=frozenset(map(self.violation, self.paths)),
         )
+
+    def violation(self, finding: Finding) -> tuple[str, ...]:
+        """Return a finding with names in place of numbers, so that unrelated edits keep it."""
+        if "watch" in finding:
+            _, watched_property = self.watched[cast(int, finding[-1])]
+            return (*map(str, finding[:-1]), watched_property)
+        if finding[0] == "early":
+            return ("early",)
+        return tuple(self.fsm.names[at] if isinstance(at, int) else str(at) for at in finding)
 
     def walk(self, setting: ModelBounds) -> SearchSummary:
         """Check one bounded system, and keep a counterexample for each new violation.
@@ -318,7 +328,15 @@ class _ReplicationChecker:
         """Return `check` with its diagram, and record the counterexample in `counterexamples`."""
         trace, system = self.trace(finding)
         self.counterexamples.append(
-            ReplicaCounterexample(check.message, refutes, trace, system, self.fsm, self.driver)
+            ReplicaCounterexample(
+                check.message,
+                self.violation(finding),
+                refutes,
+                trace,
+                system,
+                self.fsm,
+                self.driver,
+            )
         )
         return check, self.diagram(trace, system)
 

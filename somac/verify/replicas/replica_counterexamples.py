@@ -30,11 +30,12 @@ class TraceableSystem(Protocol):
 class ReplicaCounterexample(Frozen):
     """A trace that ends in a violation.
 
-    `text` describes the violation, and `refutes` names the user's property that it violates, if
-    any.
+    `text` describes the violation, and `violation` identifies it, as `("twice", "new", "paid")`
+    does. `refutes` names the user's property that it violates, if any.
     """
 
     text: str
+    violation: tuple[str, ...]
     refutes: str
     trace: Trace[Any]
     system: TraceableSystem

@@ -164,7 +164,8 @@ class ReplicationReport(Frozen):
     """The check results for one machine on its replicas, or for the cluster itself.
 
     A violation comes with the lines of a space-time diagram; on replicas its counterexample is also
-    in `counterexamples`. `headline` is the warning to show first, if any.
+    in `counterexamples`. `headline` is the warning to show first, if any. `violations` lists all
+    that were found, although only the first or worst of each kind has a check.
     """
 
     machine: str
@@ -173,6 +174,7 @@ class ReplicationReport(Frozen):
     counterexamples: tuple[ReplicaCounterexample, ...] = ()
     of_cluster: bool = False
     headline: str = ""
+    violations: frozenset[tuple[str, ...]] = frozenset()
 
 
 def _counted(noun: str, count: int) -> str:

@@ -13,6 +13,7 @@ from tests.support.commands import call_soma
 pytestmark = pytest.mark.slow
 
 POLICY = 'policy "private" for note in notes { note.owner == caller.user }'
+WIDER = POLICY.replace("for", "[any_caller] for").replace(" }", ' || note.text == "" }')
 PRIVATE = f"""cell type Note {{ owner: String, text: String }}
 cell Notes [user] {{
     memory {{ notes: Map<Int, Note> [persistent] }}
@@ -69,7 +70,7 @@ def test_wider_access_fails_until_it_is_recorded():
 
 def test_a_wider_policy_fails_with_an_example():
     record()
-    MAIN.write_text(PRIVATE.replace("caller.user }", 'caller.user || note.text == "" }'))
+    MAIN.write_text(PRIVATE.replace(POLICY, WIDER))
     for command in (["verify"], ["access", "--check"]):
         failed = call_soma(*command)
         assert failed.code == 1
@@ -107,8 +108,7 @@ def test_the_table_assumes_no_rule():
     """A rule that is still to be proved would make the wider policy look equal."""
     record()
     rule = 'rule "filled" [proved] for note in notes { note.text != "" }'
-    wider = POLICY.replace("caller.user", 'caller.user || note.text == ""')
-    MAIN.write_text(PRIVATE.replace(POLICY, f"{wider}\n{rule}"))
+    MAIN.write_text(PRIVATE.replace(POLICY, f"{WIDER}\n{rule}"))
     assert "wider access" in call_soma("access", "--check").out
 
 

@@ -48,8 +48,9 @@ def sheets(condition, marks=""):
     ],
 )
 def test_wider_fails_and_narrower_passes(narrow, wide):
-    assert kinds_between(sheets(narrow), sheets(wide)) == {"wider"}
-    assert kinds_between(sheets(wide), sheets(narrow)) == {"narrower"}
+    narrow, wide = (sheets(condition, "[any_caller]") for condition in (narrow, wide))
+    assert kinds_between(narrow, wide) == {"wider"}
+    assert kinds_between(wide, narrow) == {"narrower"}
 
 
 @pytest.mark.parametrize(
@@ -124,7 +125,7 @@ def test_a_rename_is_reported_as_one(old, new):
 
 
 def test_a_rename_does_not_hide_a_wider_policy():
-    renamed = sheets(f"{OWN} || s.kind == Open").replace("owner", "author")
+    renamed = sheets(f"{OWN} || s.kind == Open", "[any_caller]").replace("owner", "author")
     assert kinds_between(sheets(OWN), renamed) == {"renamed", "wider"}
 
 
@@ -146,7 +147,7 @@ def test_switching_to_another_field_is_no_rename():
     [
         ("Admin, Member", "Admin, Member, Viewer"),
         ("caller.user)] }", "caller.user)] ?? Member }"),
-        ("Doc> [persistent, tenant(org)]", "Doc> [persistent, no_tenant]"),
+        ("Doc> [persistent, tenant(org)]", "Doc> [persistent, no_tenant, public]"),
         ("references(_key[0] -> orgs)", "references(_key[0] -> orgs, cascade)"),
     ],
 )

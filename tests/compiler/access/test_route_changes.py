@@ -59,7 +59,7 @@ UNDER_A_BYPASS = {
         doc(id).text
         """,
     "a caught failure": """
-        «check(req, id)»«try { check(req, id) }»
+        «check(req, id)»«let _ = try { check(req, id) }»
         doc(id).text
         ;; on check(req: Request, id: Int) { OWNER
         }
@@ -150,7 +150,7 @@ UNDER_A_BYPASS = {
     "two draws": """
         let a = to_string(uuid())
         let b = to_string(uuid())
-        docs.set(id, { ...doc(id), remarks: a })
+        docs.set(id, { ...doc(id), remarks: a, text: b })
         «b»«a»
         """,
 }
@@ -362,7 +362,8 @@ def test_code_within_the_policies_needs_no_review(code, marks):
     ],
 )
 def test_a_copy_to_other_readers_needs_a_review(code):
-    assert kinds_between(*versions(code, "user")) == {"changed"}
+    marks = "user, per_user" if code.startswith("board.set(id, docs.values") else "user"
+    assert kinds_between(*versions(code, marks)) == {"changed"}
 
 
 INBOX = ' ;; on inbox(req: Request) [GET "/inbox", user] { sse("inbox:{req.user}") }'

@@ -72,11 +72,10 @@ def test_an_await_needs_no_handler_and_a_signal_does() -> None:
         ("[ephemeral, persistent]", "[persistent]"),
         ("[persistent, ephemeral]", "[persistent]"),
         ("[persistent ephemeral]", "[persistent ]"),
-        ("[capacity(5), consistent, eventual, ttl(1min)]", "[capacity(5), consistent, ttl(1min)]"),
+        ("[capacity(5), persistent, ephemeral, ttl(1d)]", "[capacity(5), persistent, ttl(1d)]"),
         ("[ephemeral, ephemeral, persistent]", "[persistent]"),
         ("[persistent, /* why */ ephemeral, local]", "[persistent /* why */ , local]"),
         ("[ephemeral /* why */, persistent]", "[ /* why */ persistent]"),
-        ("[local, eventual, consistent]", "[local]"),
         ("[ephemeral, capacity(9)]", "[ephemeral, capacity(9)]"),
     ],
 )
@@ -84,6 +83,13 @@ def test_conflicting_property_is_removed(before: str, after: str) -> None:
     text = "cell A { memory { s: Map<String, Int> %s } on f() { 1 } }"
     assert fixed(text % before) == text % after
     assert "E101" not in codes(text % after)
+
+
+@pytest.mark.parametrize("properties", ["consistent, eventual", "local, eventual, consistent"])
+def test_the_choice_of_a_consistency_is_left_to_the_author(properties: str) -> None:
+    text = f"cell A {{ memory {{ s: Map<String, Int> [{properties}] }} on f() {{ 1 }} }}"
+    assert fixed(text) == text
+    assert "E101" in codes(text)
 
 
 def test_duplicate_signal_is_removed_and_comments_are_preserved() -> None:
@@ -185,11 +191,9 @@ def test_json_lists_fixes_and_remaining_errors(
     assert report["remaining"]["passed"] is True
 
 
-def test_remaining_errors_do_not_change_the_exit_code(
-    wrong: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_remaining_errors_fail_the_command(wrong: Path, capsys: pytest.CaptureFixture[str]) -> None:
     wrong.write_text("cell A { memory { s: Map s: Map } on f() { 1 } }", "utf-8")
-    assert invoke(["fix", "app.cell"]) == 0
+    assert invoke(["fix", "app.cell"]) == 1
     assert "error: duplicate memory slot 's' in cell 'A'" in capsys.readouterr().out
 
 

@@ -51,7 +51,10 @@ cell Shop {
     on one_branch(a: Int, b: Int) { if a < b { rows.set(a, 1) } else { rows.set(b, 1) } }
     on one_call(a: Int, b: Int) { several_keys(a, a) }
     on one_recursive(a: Int, b: Int) { stock.set((a, b), 1)  if b > 0 { one_recursive(a, b - 1) } }
-    on one_reference(a: Int, b: Int) { rows.get(a)  rows.set(a, items.get(b) ?? len(items.keys)) }
+    on one_reference(a: Int, b: Int) {
+        let _ = rows.get(a)
+        rows.set(a, items.get(b) ?? len(items.keys))
+    }
     on one_reference_first(a: Int, b: Int) { rows.set(a, items.get(b) ?? len(items.keys)) }
     on one_first(a: Int, b: Int) { plain.set(a, b)  plain.len }
     on one_evicting(a: Int, b: Int) { recent.set(a, 1)  recent.set(b, 1) }
@@ -66,11 +69,14 @@ cell Shop {
     on several_while(a: Int, b: Int) { while b > 0 { rows.set(next_id(), 1)  b -= 1 } }
     on several_lambda(a: Int, b: Int) { let f = k => rows.get(k)  f(a)  f(b) }
     on several_branch_in_loop(a: Int, b: Int) {
-        for i in [0, 1] { if i == 0 { rows.get(a) } else { rows.get(b) } }
+        for i in [0, 1] { if i == 0 { let _ = rows.get(a) } else { let _ = rows.get(b) } }
     }
     on several_branch_twice(a: Int, b: Int) { one_branch(a, b)  one_branch(a + 1, b) }
     on several_drawn_twice(a: Int, b: Int) { one_drawn(a, b)  one_drawn(a, b) }
-    on several_recursive(a: Int, b: Int) { rows.get(b)  if b > 0 { several_recursive(a, b - 1) } }
+    on several_recursive(a: Int, b: Int) {
+        let _ = rows.get(b)
+        if b > 0 { several_recursive(a, b - 1) }
+    }
     on several_joined(a: Int, b: Int) { rows.set(a, 1)  names.set("{a}/{b}", 1) }
     on several_with_first(a: Int, b: Int) { rows.set(a, 1)  plain.set(a, 1) }
     on several_log(a: Int, b: Int) { rows.set(a, 1)  rows.push(b) }

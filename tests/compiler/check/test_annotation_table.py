@@ -7,7 +7,7 @@ import pytest
 from somac.check.effects.jobs import _VALUE_CHECKS
 from somac.check.types.constraints import _CONSTRAINTS
 from somac.frontend.catalogue.annotations import Target, annotations_of
-from somac.resolve.annotations.slot_properties import ADDED, BUILT_IN
+from somac.resolve.annotations.slot_properties import PROPERTIES
 
 ROUTE = 'cell A [public] { on f() [POST "/", %s] { 1 } }'
 
@@ -15,8 +15,7 @@ ROUTE = 'cell A [public] { on f() [POST "/", %s] { 1 } }'
 def test_the_checker_has_a_rule_for_each_declared_annotation():
     assert _VALUE_CHECKS.keys() == annotations_of(Target.JOB).keys()
     assert _CONSTRAINTS.keys() == annotations_of(Target.VALUE).keys()
-    of_slots = {info.name for info in (*BUILT_IN, *ADDED)}
-    assert of_slots | {"tenant", "no_tenant"} == annotations_of(Target.SLOT).keys()
+    assert PROPERTIES.keys() | {"tenant", "no_tenant"} == annotations_of(Target.SLOT).keys()
 
 
 @pytest.mark.parametrize(
@@ -28,7 +27,6 @@ def test_the_checker_has_a_rule_for_each_declared_annotation():
         (ROUTE % 'maxBody("1MB")', "write `max_body("),
         (ROUTE % "rate_limit", "write it like `rate_limit(100"),
         (ROUTE % 'header("A", "b")', "or a cell"),
-        (ROUTE % "effects", "on a GET route"),
         ("cell A { on f(e: Map) [errorhandler] { 1 } }", "write `error_handler`"),
         ("cell A { on f() [status(201)] { 1 } }", "on a route"),
         ("cell A { on f() [tries(3)] { 1 } }", "belongs on a `later`"),

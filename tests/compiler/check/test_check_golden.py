@@ -14,7 +14,7 @@ import pytest
 from somac.check import check
 from somac.check.codes import CODES, CodeInfo
 from somac.frontend.diagnostic_renderer import render
-from somac.frontend.diagnostics import Diagnostic
+from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 
@@ -30,20 +30,20 @@ NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
 NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
-NOT_IN_A_TEXT |= {"W471"}  # see tests/compiler/plan
+NOT_IN_A_TEXT |= {"E471"}  # see tests/compiler/plan
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py
 # These have no golden file. `test_documented_examples_trigger_their_code` covers them.
 ONLY_IN_AN_EXAMPLE = {
-    *("E126", "W127", "W135", "W136", "W137", "E209", "E265", "E266", "E267", "A268", "A269"),
+    *("E126", "W127", "W135", "W136", "W137", "E209", "E265", "E266", "E267", "A268"),
     *("E406", "W420", "W421", "W422", "W423", "W424", "W425", "W430", "W431", "E433", "E462"),
-    *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 518))),
-    "A520",
+    *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
+    *("A520", "E550", "E551", "E552", "E553"),
 }
-FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
-CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}
+CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
+MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}
 
 
 def diagnose(program: Path) -> tuple[Diagnostic, ...]:
@@ -85,20 +85,15 @@ def test_every_code_is_covered() -> None:
     assert found - CODES.keys() == set()
 
 
-@pytest.mark.parametrize("info", CHECK_CODES.values(), ids=lambda info: info.code)
+@pytest.mark.parametrize("info", CODES.values(), ids=lambda info: info.code)
 def test_documented_examples_trigger_their_code(info: CodeInfo) -> None:
-    manifest = Manifest()
+    manifest, _ = parse_manifest(MANIFESTS.get(info.code, ""), Path("soma.toml"), "example")
     if info.wrong:
         assert info.code in {d.code for d in findings(info.wrong, "wrong.cell", manifest)}
     if info.right:
-        assert info.code not in {d.code for d in findings(info.right, "right.cell", manifest)}
-
-
-@pytest.mark.parametrize("info", FRONTEND_CODES.values(), ids=lambda info: info.code)
-def test_corrected_syntax_examples_parse(info: CodeInfo) -> None:
-    if info.right:
-        codes = {d.code for d in findings(info.right, "right.cell", Manifest())}
-        assert info.code not in codes
+        reported = findings(info.right, "right.cell", manifest)
+        assert info.code not in {d.code for d in reported}
+        assert [d.message for d in reported if d.severity is Severity.ERROR] == []
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda p: p.stem)

@@ -12,11 +12,10 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.annotations.slot_properties import BUILT_IN, PropertyTable
+from somac.resolve.annotations.slot_properties import PROPERTIES, excludes
 from somart.core.base.units import format_duration
 
-TABLE = PropertyTable({info.name: info for info in BUILT_IN})
-NAMES = [info.name for info in BUILT_IN]
+NAMES = list(PROPERTIES)
 
 
 def messages(properties: str, extra: str = "") -> list[str]:
@@ -28,8 +27,8 @@ def messages(properties: str, extra: str = "") -> list[str]:
 
 def test_exclusion_is_symmetric_and_irreflexive() -> None:
     for a, b in itertools.product(NAMES, repeat=2):
-        assert TABLE.excludes(a, b) == TABLE.excludes(b, a)
-        assert not TABLE.excludes(a, a)
+        assert excludes(a, b) == excludes(b, a)
+        assert not excludes(a, a)
 
 
 @pytest.mark.slow
@@ -37,7 +36,7 @@ def test_exclusion_is_symmetric_and_irreflexive() -> None:
 @settings(max_examples=60, deadline=None)
 def test_a_set_has_a_contradiction_error_for_each_excluded_pair(names: list[str]) -> None:
     found = [m for m in messages(", ".join(names)) if "cannot coexist" in m]
-    pairs = [p for p in itertools.combinations(names, 2) if TABLE.excludes(*p)]
+    pairs = [p for p in itertools.combinations(names, 2) if excludes(*p)]
     assert found == [
         f"error: contradictory memory properties on 's': {a} and {b} cannot coexist"
         for a, b in pairs
@@ -50,7 +49,7 @@ def test_implied_properties_add_no_contradiction(names: list[str]) -> None:
     for message in messages(", ".join(names)):
         if message.startswith("note:"):
             added = message.split("implies '")[1].split("'")[0]
-            assert not any(TABLE.excludes(added, name) for name in names)
+            assert not any(excludes(added, name) for name in names)
 
 
 def test_implications_match_the_reference() -> None:

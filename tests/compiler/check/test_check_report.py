@@ -13,12 +13,7 @@ from somac.frontend.diagnostics import Diagnostic, Severity
 ERROR = Diagnostic("E110", Severity.ERROR, "duplicate", kind="duplicate_slot", fix="rename")
 WARNING = Diagnostic("W101", Severity.WARNING, "unknown", fix="remove")
 NOTE = Diagnostic("N102", Severity.NOTE, "added", fix="write it")
-ADVISORY = Diagnostic(
-    "W193", Severity.WARNING, "advisory: cost", fix="bound it", has_own_label=True
-)
-PROVEN = Diagnostic(
-    "N197", Severity.NOTE, "✓ proven", counted=False, notes=("    detail",), has_own_label=True
-)
+PROVEN = Diagnostic("N197", Severity.NOTE, "proven", notes=("    detail",))
 
 
 def test_nothing_to_report() -> None:
@@ -26,21 +21,20 @@ def test_nothing_to_report() -> None:
 
 
 def test_notes_do_not_count() -> None:
-    assert full_report([PROVEN]) == "✓ proven\n    detail\n✓ All checks passed (1 note).\n"
+    assert full_report([PROVEN]) == "note: proven\n    detail\n✓ All checks passed (1 note).\n"
     assert full_report([PROVEN, PROVEN]).endswith("✓ All checks passed (2 notes).\n")
 
 
 def test_warnings_come_before_errors() -> None:
-    assert full_report([ERROR, WARNING, NOTE, ADVISORY, PROVEN]).splitlines() == [
+    assert full_report([ERROR, WARNING, NOTE, PROVEN]).splitlines() == [
         "warning: unknown",
         "  = fix: remove",
         "note: added",
-        "advisory: cost",
-        "✓ proven",
+        "note: proven",
         "    detail",
         "error: duplicate",
         "  = fix: rename",
-        "✗ 1 error(s), 2 warning(s).",
+        "✗ 1 error(s), 1 warning(s).",
     ]
 
 
@@ -62,7 +56,7 @@ def test_json_keeps_prefixes_and_counts_notes() -> None:
         "warning_count": 2,
         "warnings": [
             {"fix": "write it", "level": "warning", "message": "note: added"},
-            {"fix": "", "level": "warning", "message": "✓ proven\n    detail"},
+            {"fix": "", "level": "warning", "message": "note: proven\n    detail"},
         ],
     }
 
@@ -76,7 +70,7 @@ def test_empty_json_report() -> None:
     ]
 
 
-@given(st.lists(st.sampled_from([ERROR, WARNING, NOTE, ADVISORY, PROVEN]), max_size=8))
+@given(st.lists(st.sampled_from([ERROR, WARNING, NOTE, PROVEN]), max_size=8))
 @settings(max_examples=40, deadline=None)
 def test_every_finding_is_shown_once(found: list[Diagnostic]) -> None:
     text = full_report(found)
@@ -90,5 +84,5 @@ def test_every_finding_is_shown_once(found: list[Diagnostic]) -> None:
 def test_full_report_lists_errors_last_and_counts_by_severity() -> None:
     lines = full_report([ERROR, WARNING, NOTE, PROVEN]).splitlines()
     labels = [line.split()[0] for line in lines if not line.startswith(" ")]
-    assert labels == ["warning:", "note:", "✓", "error:", "✗"]
+    assert labels == ["warning:", "note:", "note:", "error:", "✗"]
     assert lines[-1] == "✗ 1 error(s), 1 warning(s)."

@@ -36,9 +36,8 @@ def test_every_code_has_a_title_and_an_explanation() -> None:
 
 
 def test_the_page_says_why_each_piece_of_advice_is_no_error() -> None:
-    assert {
-        code for code, info in CODES.items() if "This is advice: " in info.explanation
-    } == ADVICE
+    explained = {code for code, info in CODES.items() if "This is advice: " in info.explanation}
+    assert explained == ADVICE
 
 
 @pytest.mark.parametrize("code", LIMITS)

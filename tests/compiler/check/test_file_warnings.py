@@ -16,7 +16,7 @@ cell A {
     memory { rows: Map<Int, Row> [persistent] }
     on put(file: File) [PUT "/f", max_body("SIZE")] { rows.set(1, { id: 1, file }) }
     on row() -> Row { rows[1] ?? fail(404, "none") }
-    on notify() { http_request("POST", "http://127.0.0.1:1") }
+    on notify() [effects] { http_request("POST", "http://127.0.0.1:1") }
     CODE
 }"""
 VIEW = "r => { ...r, file: file_info(r.file), cover: file_info(r.cover) }"
@@ -25,8 +25,10 @@ VIEW = "r => { ...r, file: file_info(r.file), cover: file_info(r.cover) }"
 def codes(code, size="9MiB"):
     text = PROGRAM.replace("CODE", code).replace("SIZE", size)
     diagnostics = check(load_text(text).program, Manifest())
-    assert not [d.message for d in diagnostics if d.severity is Severity.ERROR]
-    return " ".join(sorted({d.code for d in diagnostics if d.code.startswith("W4")}))
+    on_files = {d.code for d in diagnostics if d.code.startswith(("W4", "E471"))}
+    errors = [d for d in diagnostics if d.severity is Severity.ERROR]
+    assert not [error.message for error in errors if error.code not in on_files]
+    return " ".join(sorted(on_files))
 
 
 def route(body, options=""):
@@ -50,7 +52,7 @@ def route(body, options=""):
     ],
 )
 def test_sending_whole_files_is_reported_and_not_bounded(result):
-    assert codes(route(result, ", bounded")) == "W420 W471"
+    assert codes(route(result, ", bounded")) == "E471 W420"
 
 
 @pytest.mark.parametrize(
@@ -127,15 +129,15 @@ HELPERS = """
 @pytest.mark.parametrize(
     ("result", "expected"),
     [
-        ("page(rows.values |> take(3))", "W420 W471"),
-        ("part(rows.values |> take(3))", "W420 W471"),
+        ("page(rows.values |> take(3))", "E471 W420"),
+        ("part(rows.values |> take(3))", "E471 W420"),
         ("loose(rows.values |> take(3))", "W420"),
-        ("let wrapped = wrap(rows[1])  response(200, wrapped)", "W420 W471"),
-        ('job_status("k")', "W420 W471"),
+        ("let wrapped = wrap(rows[1])  response(200, wrapped)", "E471 W420"),
+        ('job_status("k")', "E471 W420"),
         ('job_status("k")?.result', "W420"),
         ('later notify() [unique "n"]  job_status("n")', "W420"),
-        ("rows.values |> take(3) |> map(r => { id: r.id, content: r.file.content })", "W471"),
-        ("wrap(row().file.content)", "W471"),
+        ("rows.values |> take(3) |> map(r => { id: r.id, content: r.file.content })", "E471"),
+        ("wrap(row().file.content)", "E471"),
         ("ids(rows.values |> take(3))", ""),
         ("infos(rows.values |> take(3))", ""),
         ("wrap(slice(row().file.content, 0, 4))", ""),
@@ -150,7 +152,7 @@ def test_a_file_is_followed_where_types_do_not_show_it(result, expected):
 
 @pytest.mark.parametrize(
     ("declared", "status", "expected"),
-    [("Brief", 201, ""), ("Row", 201, "W420 W471"), ("Brief", 409, "W420 W471")],
+    [("Brief", 201, ""), ("Row", 201, "E471 W420"), ("Brief", 409, "E471 W420")],
 )
 def test_a_successful_response_sends_only_its_declared_fields(declared, status, expected):
     code = f'on f() -> Response<{declared}> [GET "/g", bounded] {{ response({status}, row()) }}'
@@ -159,4 +161,4 @@ def test_a_successful_response_sends_only_its_declared_fields(declared, status, 
 
 def test_a_file_is_followed_through_the_untyped_result_of_a_job():
     helpers = HELPERS.replace("-> File { row().file }", "-> Map { return { file: row().file } }")
-    assert codes(helpers + route('job_status("k")', ", bounded")) == "W420 W471"
+    assert codes(helpers + route('job_status("k")', ", bounded")) == "E471 W420"

@@ -163,8 +163,6 @@ MISMATCHED = [
     "days_between(start, end) > 30d",
     "date_parts(since).hour < 9h",
     "add_days(start, plan.grace)",
-    '"max-age={7d}"',
-    '"{end - start} days left"',
     'response(200, s, "Retry-After", 30s)',
     "datetime(1700000000)",
     "later note(s) [in 30]",
@@ -181,7 +179,7 @@ ESCAPED = [
     'let badge = "<b>new</b>"  markup("<p>{badge}</p>")',
     'let items = xs |> map(n => "<li>{n}</li>") |> join("")  markup("<ul>{items}</ul>")',
 ]
-WARNED = {
+REJECTED = {
     "A502": ESCAPED,
     "A511": ROLLED_BACK,
     "A512": UNUSED,
@@ -194,11 +192,17 @@ WARNED = {
 
 
 @pytest.mark.parametrize(
-    ("code", "snippet"), [(code, snippet) for code in WARNED for snippet in WARNED[code]]
+    ("code", "snippet"), [(code, snippet) for code in REJECTED for snippet in REJECTED[code]]
 )
-def test_code_that_cannot_do_what_it_says_gets_one_warning(code, snippet):
+def test_code_that_cannot_do_what_it_says_gets_one_error(code, snippet):
     findings = diagnostics(program(snippet))
-    assert [(d.code, d.severity.name) for d in findings] == [(code, "WARNING")]
+    assert [(d.code, d.severity.name) for d in findings] == [(code, "ERROR")]
+
+
+@pytest.mark.parametrize("snippet", ['"max-age={7d}"', '"{end - start} days left"'])
+def test_a_duration_that_is_shown_without_a_unit_gets_advice(snippet):
+    findings = diagnostics(program(snippet))
+    assert [(d.code, d.severity.name) for d in findings] == [("A518", "WARNING")]
 
 
 @pytest.mark.parametrize(

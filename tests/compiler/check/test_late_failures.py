@@ -3,7 +3,6 @@
 import pytest
 
 from somac.check.passes import check
-from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
 
@@ -13,10 +12,8 @@ def diagnostics(text):
     return [*loaded.diagnostics, *check(loaded.program, Manifest())]
 
 
-def warnings(text):
-    reported = diagnostics(text)
-    assert all(diagnostic.severity is Severity.WARNING for diagnostic in reported)
-    return [diagnostic.code for diagnostic in reported]
+def codes(text):
+    return [diagnostic.code for diagnostic in diagnostics(text)]
 
 
 @pytest.mark.parametrize(
@@ -42,7 +39,7 @@ def test_a_due_time_that_no_job_can_have_is_reported(code, fails):
             step resting: sleep 1d
         }}
     }}"""
-    assert warnings(text).count("A498") == fails
+    assert codes(text).count("A498") == fails
 
 
 @pytest.mark.parametrize(
@@ -62,7 +59,7 @@ def test_the_keys_in_a_default_have_their_type(declared, default, fits):
     cell type Counts {{ by_id: Map<Int, Int>, note: String = "" }}
     cell type Row {{ value: {declared} = START }}
     cell A {{ on f(value: {declared} = START) {{ 1 }} }}"""
-    assert warnings(text).count("E187") == (0 if fits else 2)
+    assert codes(text).count("E187") == (0 if fits else 2)
 
 
 def test_a_helper_of_a_policy_is_told_how_to_get_the_caller():

@@ -113,14 +113,14 @@ def test_arbitrary_input_does_not_crash_the_parser(text: str) -> None:
     assert all(d.message for d in found)
 
 
-def test_unknown_keys_are_uncounted_warnings() -> None:
+def test_unknown_keys_are_errors() -> None:
     assert codes('[package]\nname = "a"\n[sevre]\n') == ["W272"]
     _, (found,) = parse_manifest('[package]\nname = "a"\n[sevre]\n', PATH, "app")
     assert found.hint == "did you mean 'serve'?"
-    assert not found.counted
+    assert found.severity.name == "ERROR"
 
 
-def test_a_history_beyond_the_limit_is_a_warning():
+def test_a_history_beyond_the_limit_is_an_error():
     assert codes('[package]\nname = "a"\n[history]\nkeep = 1000\n') == []
     _, (found,) = parse_manifest('[package]\nname = "a"\n[history]\nkeep = 1001\n', PATH, "app")
     assert (found.code, found.span.line) == ("W273", 4)

@@ -73,11 +73,7 @@ def test_harmless_changes_are_not_reported(findings):
     assert findings({"unused": "other"}) == []
 
 
-def test_jobs_that_end_with_the_process_cannot_be_stranded(findings):
-    assert (
-        findings(
-            {"charge": "bill"},
-            OLD.replace("persistent", "ephemeral").replace("Shop", "Shop [local]"),
-        )
-        == []
-    )
+def test_jobs_are_stranded_although_no_slot_is_durable(findings):
+    ephemeral = OLD.replace("persistent", "ephemeral").replace("Shop", "Shop [local]")
+    [finding] = findings({"charge": "bill"}, ephemeral)
+    assert finding.startswith("breaks: job 'charge' of 'Shop': its handler was removed")

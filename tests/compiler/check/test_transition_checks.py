@@ -18,13 +18,13 @@ TWO = (
         ('id |> transition("payed")', "E230"),
         ("transition(id, Payed)", "E230"),
         ('list(1) |> map(x => transition(x, "payed"))', "E230"),
-        ('try { transition(id, "payed") }', None),
+        ('try { transition(id, "payed") }', "E230"),
         ('transition(id, "cancelled")', "E231"),
         ('try { transition(id, "cancelled") }', "E231"),
         ('transition(id, "paid")', None),
         ('transition(id, "sent")', None),
         ('transition(id, "packed")', None),  # only an initial state, never a target
-        ('try { transition(id, "nowhere") }', None),
+        ('try { transition(id, "nowhere") }', "E230"),
         ('transition(id, "{id}ed")', None),
     ],
 )

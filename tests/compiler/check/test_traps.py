@@ -85,7 +85,7 @@ REJECTED = [
     ("A437", "users.entries"),
     ("A309", "on add() { 1 } @ 1"),
     ("A302", '"{1 +}"'),
-    ("W294", "now() + 1h"),
+    ("A450", "now() + 1h"),
 ]
 
 
@@ -117,7 +117,7 @@ def test_a_stored_string_is_not_parsed(on_snippet):
 
 
 def test_a_range_without_a_start_is_rejected():
-    assert "A437" in codes("range(3)", Severity.ERROR)
+    assert "A342" in codes("range(3)", Severity.ERROR)
 
 
 def test_url_encoding_uses_wire_names(on_snippet):

@@ -22,10 +22,6 @@ def advised(body: str) -> list[tuple[str, str | None]]:
 @pytest.mark.parametrize(
     ("body", "code", "instead"),
     [
-        ("let half = n // 2\nhalf", "A343", "idiv(n, 2)"),
-        ("n //= 10", "A343", "n = idiv(n, 10)"),
-        ("let mean = 12 // len(xs)\nmean", "A343", "idiv(12, len(xs))"),
-        ("let mid = (n + 1) // 2\nmid", "A343", "idiv(n + 1, 2)"),
         ('"Hello ${name}"', "A343", '"Hello {name}"'),
         ('for x in xs { print("no. " + x) }', "A370", "to_string(x)"),
         ("!on_sale.get(name)", "A440", "on_sale.get(name) == true"),
@@ -35,8 +31,21 @@ def advised(body: str) -> list[tuple[str, str | None]]:
         ("if n > 0 { push(xs, n) }\nxs", "A372", "xs = push(xs, n)"),
     ],
 )
-def test_the_warning_suggests_a_fix(body: str, code: str, instead: str) -> None:
+def test_the_diagnostic_suggests_a_fix(body: str, code: str, instead: str) -> None:
     assert advised(body) == [(code, f"write `{instead}`")]
+
+
+@pytest.mark.parametrize(
+    ("body", "instead"),
+    [
+        ("let half = n // 2\nhalf", "idiv(n, 2)"),
+        ("n //= 10", "n = idiv(n, 10)"),
+        ("let mean = 12 // len(xs)\nmean", "idiv(12, len(xs))"),
+        ("let mid = (n + 1) // 2\nmid", "idiv(n + 1, 2)"),
+    ],
+)
+def test_a_comment_that_reads_as_a_division_is_an_error(body: str, instead: str) -> None:
+    assert advised(body) == [("A342", f"write `{instead}`; if it is a comment, write it in words")]
 
 
 @pytest.mark.parametrize(

@@ -75,7 +75,6 @@ SILENT = [
 def test_a_host_from_a_client_is_reported(body):
     text = PROGRAM.replace("BODY", body.replace("; ", "\n"))
     diagnostics = check(load_text(text, "app.cell").program, Manifest())
-    assert not [error.message for error in diagnostics if error.severity is Severity.ERROR]
-    messages = [warning.message for warning in diagnostics if warning.code == "A520"]
+    messages = [error.message for error in diagnostics if error.severity is Severity.ERROR]
     expected = ["a client of 'add' can choose the host to which this sends a request"]
     assert messages == (expected if body in REPORTED else [])

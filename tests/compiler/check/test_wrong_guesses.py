@@ -88,8 +88,8 @@ def result(text):
         ("A506", "let i = 0\nwhile i < 3 { let i = i + 1\nprint(i) }"),
     ],
 )
-def test_a_wrong_guess_gets_one_warning(code, body):
-    assert [(d.code, d.severity.name) for d in diagnostics(PROGRAM % body)] == [(code, "WARNING")]
+def test_a_wrong_guess_gets_one_error(code, body):
+    assert [(d.code, d.severity.name) for d in diagnostics(PROGRAM % body)] == [(code, "ERROR")]
 
 
 @pytest.mark.parametrize(

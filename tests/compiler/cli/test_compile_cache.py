@@ -132,7 +132,7 @@ def test_a_large_program_with_windows_line_ends_is_cached(compilings: list[str])
 
 
 def test_warnings_are_shown_at_each_start(capsys, compilings: list[str]) -> None:
-    Path("soma.toml").write_text("[serve]\nprot = 8080\n")
+    Path("app.cell").write_text("cell A { on f() { list(1) } }")
     printed = []
     for _ in range(2):
         served()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -24,6 +25,8 @@ cell Pricing {{
 }}
 """
 TOML = '[package]\nname = "app"\n[verify.after.executed]\nnever = ["cancelled"]\n'
+EARLIER_TRANSITION = "initial: pending\n pending -> dropped"
+EARLIER_HANDLER = 'on drop_trade(id: String) { transition(id, "dropped") }'
 EXECUTE = [("execute", [["e"], [1.0, 11.0]])]
 CANCEL = [("cancel", [["x"], ["e"]])]
 STEM = [("pending", "confirmed", [("confirm", [["e"]])])]
@@ -31,7 +34,7 @@ STEM = [("pending", "confirmed", [("confirm", [["e"]])])]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["eventual", "causal"])
-def test_counterexamples_reproduce_in_running_programs(
+def test_the_tests_fail_until_the_cell_is_strong(
     run_pytest, soma, cell, tmp_path: Path, level: str
 ) -> None:
     path = cell(TRADE.format(level=level))
@@ -46,11 +49,15 @@ def test_counterexamples_reproduce_in_running_programs(
     switching = [text for name, text in tests.items() if "client_that_switches" in name]
     assert switching
     assert all('("reads", ' in text for text in switching)
-    assert f"{len(tests)} passed" in run_pytest(tmp_path / "found").out
-    if level == "eventual":
-        mended = TRADE.format(level=level).replace("confirmed -> cancelled", "pending -> cancelled")
-        (tmp_path / "app.cell").write_text(mended, "utf-8")
-        assert "invalid transition: confirmed → cancelled" in run_pytest(tmp_path / "found").out
+    # The edit moves each line, and adds a transition that the report shows in place of others.
+    unrelated = TRADE.format(level=level).replace("initial: pending", EARLIER_TRANSITION)
+    cell(unrelated.replace("    on confirm", f"    {EARLIER_HANDLER}\n    on confirm"))
+    failing = run_pytest(tmp_path / "found").out
+    assert f"{len(tests)} failed in" in failing
+    assert "the replicas' states are [['confirmed', " in failing
+    assert not re.search(r"^E +(?!Assertion)[\w.]+Error", failing, re.MULTILINE)
+    cell(TRADE.format(level="strong"))
+    assert f"{len(tests)} passed in" in run_pytest(tmp_path / "found").out
 
 
 @pytest.mark.slow
@@ -67,7 +74,7 @@ def test_last_write_wins_in_any_delivery_order(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(TRADE.format(level="eventual"), "utf-8")
     begin = ("acknowledges", 1, "executed", 1, EXECUTE), ("acknowledges", 2, "cancelled", 0, CANCEL)
-    events = [*begin, ("hears", 1, 2), ("cut", 1), ("hears", 2, 1), ("hears", 2, 1)]
+    events = [*begin, ("receives", 1, 2), ("cut", 1), ("receives", 2, 1), ("receives", 2, 1)]
     shown = settle(source, "trade", "e", 2, STEM, events)
     apart, together = ["executed", "cancelled"], ["executed", "executed"]
     assert (
@@ -94,7 +101,7 @@ def test_causal_delivery_preserves_order(tmp_path: Path) -> None:
     source = tmp_path / "app.cell"
     source.write_text(TRADE.format(level="causal"), "utf-8")
     settled = ("acknowledges", 1, "settled", 0, [])
-    events = [("acknowledges", 1, "executed", 0, EXECUTE), settled, ("hears", 2, 2)]
+    events = [("acknowledges", 1, "executed", 0, EXECUTE), settled, ("receives", 2, 2)]
     assert settle(source, "trade", "e", 2, STEM, events)[-1] == ["settled", "settled"]
     with pytest.raises(ValueError, match="replica 2 received a write from 1 too early"):
         settle(source, "trade", "e", 2, STEM, events, causal=True)

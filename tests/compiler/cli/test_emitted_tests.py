@@ -1,15 +1,14 @@
-"""`soma verify --emit-tests DIR`: the tests that it writes pass, because the defects are real."""
+"""`soma verify --emit-tests DIR`: the tests that it writes fail until the program is fixed."""
 
 from __future__ import annotations
 
 import re
 import runpy
-import sys
 from pathlib import Path
 
 import pytest
 
-from somac.cli.trace_replay import built, journey, walk
+from somac.cli.trace_replay import is_violated, journey, walk
 from somart.core.errors import SomaError
 from tests.support.paths import ROOT
 
@@ -42,33 +41,63 @@ def test_bug_from_the_paper_reproduces_at_run_time(run_pytest, soma, tmp_path: P
     assert done.err.endswith("tests: 1 written to found\n")
     (path,) = (tmp_path / "found").iterdir()
     assert path.name == "test_trade_lifecycle_after_executed_state_cancelled.py"
-    states = re.findall(r'^        "(\w+)",$', path.read_text("utf-8"), re.MULTILINE)
-    assert states == ["pending", "confirmed", "executed", "failed", "pending", "cancelled"]
-    assert " passed" in run_pytest(tmp_path / "found").out
+    failing = run_pytest(tmp_path / "found")
+    assert failing.code == 1
+    assert "pending -> confirmed -> executed -> failed -> pending -> cancelled" in failing.out
     again = path.read_bytes()
     soma("verify", EXAMPLES / "pricing-paper" / "app.cell", "--emit-tests", "found")
     assert path.read_bytes() == again
 
 
 @pytest.mark.slow
-def test_lasso_and_formula_traces_replay_and_fail_once_fixed(
-    run_pytest, soma, cell, tmp_path: Path
-) -> None:
+def test_lasso_and_formula_traces_fail_until_fixed(run_pytest, soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     formulas = 'ctl = { safe = "AG !done", "sa fe" = "AG !failed" }\n'
     cell(f'{PACKAGE}eventually = ["done"]\nnever = ["done"]\n{formulas}', "soma.toml")
     assert soma("verify", path, "--emit-tests", "deep/tests").code == 1
     folder = tmp_path / "deep" / "tests"
     assert len(list(folder.glob("test_*.py"))) == 4
-    lasso = (folder / "test_job_eventually_state_in_done.py").read_text("utf-8")
-    states = re.findall(r'^        "(\w+)",$', lasso, re.MULTILINE)
-    assert states == ["new", "running", *["failed", "running"] * 2]
-    done = run_pytest(folder)
-    assert done.code == 0, done.out
-    (tmp_path / "app.cell").write_text(QUEUE.replace("failed -> running\n", "\n"), "utf-8")
-    done = run_pytest(folder)
-    assert "1 failed, 3 passed" in done.out
-    assert "invalid transition: failed → running" in done.out
+    failing = run_pytest(folder).out
+    assert "4 failed in" in failing
+    assert "is violated: new -> running -> failed -> running -> failed -> running\n" in failing
+    assert "is violated: new -> running -> done\n" in failing
+    cell(QUEUE.replace("running -> failed", "running -> running").replace('"failed"', '"running"'))
+    assert "3 failed, 1 passed in" in run_pytest(folder).out
+
+
+PARKED = """\
+cell Tickets {
+    state ticket { initial: new  new -> held  new -> closed  held -> released }
+    on hold(id: String) { transition(id, "held") }
+    on close(id: String) { transition(id, "closed") }
+}
+"""
+RELEASE = 'on release(id: String) { transition(id, "released") }\n    on close'
+FIXES = {
+    "a forbidden state loses its handler": (
+        QUEUE,
+        'never = ["done"]',
+        ('{ transition(id, "done") }', "{ ok }"),
+    ),
+    "a cycle is removed": (QUEUE, 'eventually = ["done"]', ("failed -> running", "failed -> done")),
+    "a deadlock gets a handler": (PARKED, "deadlock_free = true", ("on close", RELEASE)),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FIXES)
+def test_a_test_fails_until_the_program_is_fixed(soma, cell, tmp_path: Path, name: str) -> None:
+    text, properties, fix = FIXES[name]
+    cell(f"{PACKAGE}{properties}\n", "soma.toml")
+    assert soma("verify", cell(text), "--emit-tests", "found").code == 1
+    tests = [runpy.run_path(str(path))[path.stem] for path in (tmp_path / "found").glob("*.py")]
+    assert tests
+    for test in tests:
+        with pytest.raises(AssertionError, match="is violated: new -> "):
+            test()
+    cell(text.replace(*fix))
+    for test in tests:
+        test()
 
 
 @pytest.mark.slow
@@ -173,7 +202,7 @@ def test_handlers_are_called_with_valid_arguments(
     cell(f'{PACKAGE}never = ["{forbidden}"]\n', "soma.toml")
     assert soma("verify", path, "--emit-tests", "found").code == 1
     done = run_pytest(tmp_path / "found")
-    assert done.code == 0, done.out
+    assert re.search(rf"AssertionError: .* is violated: .* -> {forbidden}\n", done.out), done.out
     (test,) = (tmp_path / "found").glob("test_*.py")
     found = runpy.run_path(str(test))
     machine = re.findall(r"^    state (\w+)", text, re.MULTILINE)[0]
@@ -181,18 +210,11 @@ def test_handlers_are_called_with_valid_arguments(
     assert [visit.by for visit in visits[1:]] == takers
 
 
-def test_replay_builds_the_package_and_reports_build_errors(tmp_path: Path) -> None:
-    source = tmp_path / "app.cell"
-    source.write_text(QUEUE, "utf-8")
-    program = built(source)
-    assert built(source) is program
-    module = sys.modules[program.cells[0].__module__]
-    assert (module.__file__ or "").endswith("app/queue.py")
-    assert walk(program, "job", "e", [("new", "running", [])]) == ["new", "running"]
+def test_a_program_with_an_error_does_not_count_as_fixed(tmp_path: Path) -> None:
     wrong = tmp_path / "wrong.cell"
     wrong.write_text("cell A { on f() { nobody() } }", "utf-8")
-    with pytest.raises(ValueError, match="cannot build"):
-        built(wrong)
+    with pytest.raises(ValueError, match="cannot read"):
+        is_violated(wrong, "job", "deadlock_free")
 
 
 @pytest.mark.slow

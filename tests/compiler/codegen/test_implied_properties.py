@@ -19,13 +19,14 @@ cell Store {
         here: Map<String, Int> [persistent, local]
         notes: Map<String, Int> [local]
         plain: Map<String, Int>
+        cache: Map<String, Int> [ephemeral]
     }
     scale { replicas: 3 shard: copies }
     on put(k: String) { trail.set(k, 1) trail.get(k) }
     on get(k: String) { trail.get(k) }
     on note(k: String) { notes.set(k, 1) notes.backend }
     on backends() {
-        list(trail.backend, years.backend, copies.backend, here.backend, plain.backend)
+        [trail.backend, years.backend, copies.backend, here.backend, plain.backend, cache.backend]
     }
     after 5s { print("a") }
     every 1s { print("b") }
@@ -52,7 +53,7 @@ def test_implied_properties_are_enforced(spec: ProgramSpec, tmp_path: Path) -> N
 
 def test_backends_follow_implied_properties(spec: ProgramSpec, tmp_path: Path) -> None:
     with App(spec, StandaloneEngine(tmp_path / "data")) as app:
-        assert app.call("Store", "backends") == [*["sqlite"] * 4, "memory"]
+        assert app.call("Store", "backends") == [*["sqlite"] * 5, "memory"]
 
 
 def test_a_slot_that_is_local_is_not_shared(spec: ProgramSpec) -> None:

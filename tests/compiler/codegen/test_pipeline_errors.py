@@ -5,7 +5,7 @@ import pytest
 from somart import App, SomaError
 from somart.core.model.error_location import locate
 from tests.support.commands import run_python, run_soma
-from tests.support.programs import compile_text
+from tests.support.programs import compile_program, load_program
 
 PROGRAM = """cell A {
     memory { sizes: Map<String, Int> [persistent] }
@@ -83,7 +83,7 @@ for at in range({len(HANDLERS)}):
 
 
 def app_of(source):
-    return App(compile_text(source))
+    return App(compile_program(load_program(source)))
 
 
 def failure_position(app, handler, *args):

@@ -106,7 +106,7 @@ CASES = {
     ),
     "a stored lambda cannot run early": Case(
         ROWS % "on apply(ids: List<Int>, f: Any) { ids |> map(id => f(rows[id])) }",
-        route("apply([1], x => { let a = rows[1]\n «1|random()» })"),
+        route("apply([1], x => { let _ = rows[1]\n «1|random()» })"),
     ),
     "an event gets another type": Case(
         'cell Lib { on events() [GET "/events", public] { sse("news") } }',

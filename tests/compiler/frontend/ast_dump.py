@@ -7,7 +7,7 @@ from dataclasses import fields
 from somac.frontend.nodes import If, Node
 
 _UNSHOWN = frozenset(("name_span", "error", "expects_end", "digits", "is_tuple", "is_operand"))
-_SHOWN_IF_SET = frozenset(("optional", "partial", "sugar", "machine", "target"))
+_SHOWN_IF_SET = frozenset(("optional", "partial", "sugar", "machine", "target", "is_global"))
 
 
 def dump(node: Node) -> str:

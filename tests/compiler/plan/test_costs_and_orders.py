@@ -272,10 +272,10 @@ def test_a_setting_bounds_a_cost_as_a_parameter_does(declared, body, verdict):
         ("memory { l: List<Place> [unique(zip)] } on f(p: Place) [bounded] { l.append(p) }", ""),
     ],
 )
-def test_hidden_work_fails_the_check_but_still_compiles(handler, properties, tmp_path):
+def test_hidden_work_fails_the_check(handler, properties, tmp_path):
     loaded = program(handler, properties)
     [refuted] = [one for one in check(loaded, Manifest()) if one.code.endswith("471")]
-    assert refuted.code == "W471"
+    assert refuted.code == "E471"
     for edits, status in [((), 1), (refuted.edits, 0)]:
         (tmp_path / "app.cell").write_text(apply_edits(loaded.source.text, edits))
         assert check_outcome(str(tmp_path / "app.cell"), False)[0].code == status
@@ -301,10 +301,10 @@ def test_a_bound_rests_only_on_what_was_validated(body, valid, invalid):
         on f(page: Page, n: Int, end: Int? [ge(0), le(9)]) [bounded] {{
             let row = s[n] ?? fail(404, "missing")
             {body} }} }}"""
-    for part, expected in ((valid, []), (invalid, ["W471"])):
+    for part, expected in ((valid, []), (invalid, ["E471"])):
         loaded = load_text(text.replace("X", part), "app.cell").program
         reported = [x.code for x in check(loaded, Manifest())]
-        assert [x for x in reported if x[0] == "E" or x == "W471"] == expected
+        assert [x for x in reported if x[0] == "E"] == expected
 
 
 @pytest.mark.parametrize(

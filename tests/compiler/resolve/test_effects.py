@@ -175,4 +175,4 @@ def test_shard_routing_includes_the_reads_of_enforced_rules(rule, scope):
     }}""")
     assert [one.scope for one in routings(program)] == [scope]
     codes = [one.code for one in check(program, Manifest()) if one.code[1:] == "168"]
-    assert codes == (["W168"] if scope != "one" else [])
+    assert codes == (["E168"] if scope != "one" else [])

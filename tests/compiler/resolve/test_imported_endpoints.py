@@ -8,6 +8,7 @@ from somac.docgen.program_page import program_page
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.support.faces import with_faces
 
 PROFILES = """cell type Profile { name: String }
 cell type User { ...Profile, hash: String }
@@ -38,7 +39,7 @@ def errors(program):
 
 @pytest.mark.parametrize("annotation", ['GET "/profile"', "public", "user", "role(admin)"])
 def test_it_may_return_a_wider_record_and_is_documented(annotation, imported):
-    program = imported(PROFILES % annotation)
+    program = imported(with_faces(PROFILES % annotation))
     assert errors(program) == []
     assert api_comments(program)["Users.show"] == "Shows the profile."
     assert "Shows the profile" in program_page(program, "app").markdown

@@ -198,20 +198,20 @@ def test_an_int_as_the_user_is_reported_with_a_way_out(call):
     (mismatch,) = (d for d in check(load_program(text), manifest) if d.code in ("A370", "A501"))
     assert mismatch.span.line == 3
     assert "to_string(…)" in mismatch.fix
-    assert mismatch.severity.name == "WARNING"  # the program's other handlers keep working
+    assert mismatch.severity.name == "ERROR"
 
 
 @pytest.mark.parametrize("call", ["render(5)", "sign_in(5)", "sqrt(decimal(2))", "date(uuid())"])
-def test_a_released_program_may_catch_the_failure(call):
+def test_a_call_that_always_fails_is_reported_inside_try(call):
     diagnostics = check(
         load_program(f"cell A {{ on f() {{ try {{ {call} }}.error }} }}"), Manifest()
     )
     assert [d.code for d in diagnostics if d.code in ("A370", "A501")] == ["A501"]
 
 
-def test_variants_as_roles_get_a_warning():
+def test_variants_as_roles_are_an_error():
     text = """cell type Role { variants { Admin } }
         cell A { on f(roles: List<Role>) { sign_in("ann", roles) } }"""
-    (warning,) = (d for d in check(load_program(text), Manifest()) if d.code in ("A370", "A501"))
-    assert (warning.code, warning.severity.name) == ("A501", "WARNING")
-    assert "to_string" in warning.fix
+    (error,) = (d for d in check(load_program(text), Manifest()) if d.code in ("A370", "A501"))
+    assert (error.code, error.severity.name) == ("A501", "ERROR")
+    assert "to_string" in error.fix

@@ -77,7 +77,7 @@ def test_ints_become_decimals_and_defaults_apply(body, expected):
         ("let file = { size: 50 }\n[file.size, opaque(file).size]", "[50,50]"),
         ("let m: Map<String, Int> = { keys: 5 }\nm.keys", '["keys"]'),
         ('let m: Map<Int, Int> = { "10": 1, "9": 2 }\nm.keys', "[9,10]"),
-        ("len(Line { price: 1 })", "2"),
+        ("len(opaque(Line { price: 1 }))", "2"),
     ],
 )
 def test_values_follow_their_declared_types(body, expected):
@@ -197,7 +197,7 @@ def test_inferred_results(body, shown):
 
 def test_spreading_an_input_record_suggests_a_patch():
     (found,) = findings("{ ...old, ...change }", "(old: Note, change: Note)")
-    assert (found.code, found.severity) == ("A446", Severity.WARNING)
+    assert (found.code, found.severity) == ("A446", Severity.ERROR)
     assert "Patch<Note>" in found.fix
     assert findings("{ id: 1, ...change }", "(change: Note)") == []
 

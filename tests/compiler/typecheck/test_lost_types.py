@@ -41,8 +41,10 @@ cell A {
 
 def reported(body, helpers=""):
     diagnostics = check(load_program(PROGRAM % (helpers, body)), Manifest())
-    assert all(diagnostic.severity is not Severity.ERROR for diagnostic in diagnostics), diagnostics
-    return [diagnostic for diagnostic in diagnostics if diagnostic.code in ("A463", "A467", "A468")]
+    lost = [diagnostic for diagnostic in diagnostics if diagnostic.code in ("A463", "A467", "A468")]
+    errors = [diagnostic for diagnostic in diagnostics if diagnostic.severity is Severity.ERROR]
+    assert errors == lost
+    return lost
 
 
 LOSSES = [

@@ -16,6 +16,7 @@ cell A {
         let lines: List<Line> = [{ sku: "9" }, { sku: "10" }]
         let bins: List<Bin> = [{ sku: 10 }, { sku: 9 }]
         let ids: Map<Int, Int> = { "10": 0 }
+        let _ = [len(lines), len(bins), len(ids)]
         %s
     }
 }
@@ -30,9 +31,10 @@ def fixed(folder, text):
     main = folder / "app.cell"
     main.write_text(text)
     (folder / "soma.toml").write_text('[package]\nname = "app"\n')
-    assert run_command(["fix", str(main)]) == 0
+    exit_code = run_command(["fix", str(main)])
     codes = [diagnostic.code for diagnostic in check(load(main).program, Manifest())]
-    return main.read_text(), [code for code in codes if code != "A512"]  # a case uses some `let`s
+    assert exit_code == (1 if codes else 0)
+    return main.read_text(), codes
 
 
 @pytest.mark.parametrize(
@@ -82,7 +84,7 @@ def test_a_handler_in_another_file_gets_its_copy_there(tmp_path):
     assert codes == []
 
 
-def test_a_program_that_relies_on_the_lost_type_keeps_working(tmp_path):
+def test_a_program_that_relies_on_the_lost_type_is_not_rewritten(tmp_path):
     text = PROGRAM % ("on _keys<K, V>(m: Map<K, V>) { m.keys }", '"id-" + _keys(ids)[0]')
     assert fixed(tmp_path, text) == (text, ["A467"])
     assert running(text).call("A", "run", []) == "id-10"
@@ -95,9 +97,8 @@ def test_a_shared_file_never_imports_the_types_of_its_caller(tmp_path, rows):
     text = "use paging\n" + PROGRAM % ("", f"Paging.page({rows})")
     assert fixed(tmp_path, text) == (text, ["A467"])
     assert shared.read_text() == PAGING
-    findings = check(load(tmp_path / "app.cell").program, Manifest())
-    [warning] = [finding for finding in findings if finding.code != "A512"]
-    assert "soma fix" not in warning.fix
+    [error] = check(load(tmp_path / "app.cell").program, Manifest())
+    assert "soma fix" not in error.fix
 
 
 @pytest.mark.parametrize(

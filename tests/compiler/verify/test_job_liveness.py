@@ -280,7 +280,7 @@ def test_a_timeout_with_typed_rows_is_proved_unless_a_type_can_reject_it(key, fa
          (ENTER, TIMEOUT), EVENTUALLY),
     ],
 )  # fmt: skip
-def test_an_emitted_test_passes_until_the_entity_is_no_longer_stuck(
+def test_an_emitted_test_fails_until_the_entity_is_no_longer_stuck(
     handlers: tuple[str, ...], fixed: tuple[str, ...], toml: str, tmp_path: Path
 ) -> None:
     arrows, source = f"{ARROWS}  paying -> held -> paying", tmp_path / "shop.cell"
@@ -292,10 +292,10 @@ def test_an_emitted_test_passes_until_the_entity_is_no_longer_stuck(
         assert "stuck_after" in text
         code, names = f"{text}\n{Path(name).stem}()", {"__file__": str(tmp_path / name)}
         source.write_text(SHOP.format(transitions=arrows, handlers=" ".join(handlers)))
-        exec(code, names)
-        source.write_text(SHOP.format(transitions=arrows, handlers=" ".join(fixed)))
         with pytest.raises(AssertionError):
             exec(code, names)
+        source.write_text(SHOP.format(transitions=arrows, handlers=" ".join(fixed)))
+        exec(code, names)
 
 
 def test_a_missing_callback_is_named_before_a_possible_loss_of_access(monkeypatch) -> None:

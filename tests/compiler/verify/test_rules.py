@@ -151,17 +151,17 @@ def test_exploration_suppresses_output_and_requests(
         "claimed-twice",
     ],
 )
-def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> None:
+def test_an_emitted_test_fails_until_the_program_is_fixed(name: str, tmp_path: Path) -> None:
     source = CASES / name / "bug.cell"
     found = explored(source, SearchBudget(seconds=4, query_share=0)).findings
     [(file, text)] = emitted_tests(found, str(source)).items()
     assert file.startswith("test_data_")
     (tmp_path / file).write_text(text)
     exec(compile(text, tmp_path / file, "exec"), names := {"__file__": str(tmp_path / file)})
-    names[file.removesuffix(".py")]()
-    names["SOURCE"] = source.with_name("right.cell")
-    with pytest.raises((AssertionError, ValueError)):  # a step may be impossible there
+    with pytest.raises(AssertionError):
         names[file.removesuffix(".py")]()
+    names["SOURCE"] = source.with_name("right.cell")
+    names[file.removesuffix(".py")]()
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
-from somac.explore.model.trace_step import RESUMED, current_title, with_names
+from somac.explore.model.trace_step import RESUMED, with_names
 from somac.explore.replay import broken_after
 from somac.load import load
 from somac.manifest import Manifest
@@ -164,6 +164,20 @@ def test_the_environment_violates_a_rule(name, search, tmp_path):
     assert shown in "\n".join(found.calls)
     titles = [with_names(step.title) for step in found.trace]  # as version 0.1 has written them
     assert broken_after(tmp_path / "app.cell", "r", titles)
+
+
+def test_a_replay_passes_after_a_fix_that_enqueues_no_job(search, tmp_path):
+    source = tmp_path / "app.cell"
+    body = f"""{AT_MOST_ONE}  on go(id: String) {{ later _add(id) }}
+        on _add(id: String) {{ {ADD} }}"""
+    titles = [step.title for step in search(body)[0].trace]
+    assert broken_after(source, "r", titles)
+    guard = 'require !s.has(id) else "again"  s.set(id, "")  later'
+    source.write_text(source.read_text().replace("later", guard))
+    assert broken_after(source, "r", titles) == ""
+    source.write_text(source.read_text().replace("on go", "on renamed"))
+    with pytest.raises(ValueError, match=r"not enabled: App\.go"):
+        broken_after(source, "r", titles)
 
 
 def test_the_start_hook_runs_first_and_clients_cannot_call_it(search):
@@ -342,8 +356,3 @@ def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):
     found = search(body, PriorResults(proved_alone=["r"]))[0]
     assert all(step.node for step in found.trace)
     assert found.status == "fail"
-
-
-def test_step_titles_of_earlier_releases_are_translated() -> None:
-    assert current_title("the stored call of pay(a) runs") == "the job pay(a) runs"
-    assert current_title("n2 hears of what n1 has written") == "n2 receives the writes of n1"

@@ -74,7 +74,8 @@ def test_a_counterexample_from_a_fixture_says_so_and_replays(verified):
     assert rule["verdict"] == "violated"
     assert rule["message"].endswith("after one step from the data of a test")
     assert rule["calls"][0] == '# start with the data of the test "t" after 1 direct write'
-    runpy.run_path("out/test_data_positive.py")["test_data_positive"]()
+    with pytest.raises(AssertionError, match="the rule is false"):
+        runpy.run_path("out/test_data_positive.py")["test_data_positive"]()
 
 
 def test_data_that_no_handler_could_store_refutes_no_proof(verified):
