@@ -147,12 +147,19 @@ def test_switching_to_another_field_is_no_rename():
     [
         ("Admin, Member", "Admin, Member, Viewer"),
         ("caller.user)] }", "caller.user)] ?? Member }"),
-        ("Doc> [persistent, tenant(org)]", "Doc> [persistent, no_tenant, public]"),
         ("references(_key[0] -> orgs)", "references(_key[0] -> orgs, cascade)"),
     ],
 )
 def test_roles_tenants_and_cascades_give_access(old, new):
     assert "wider" in kinds_between(teams(), teams().replace(old, new))
+
+
+def test_a_slot_that_leaves_its_tenant_fails_the_comparison():
+    without_tenant = teams().replace("Doc> [persistent, tenant(org)]", "Doc> [no_tenant]")
+    policy = 'policy "own" for d in docs { d.author == caller.user }\n on is_member'
+    assert "wider" in kinds_between(teams(), without_tenant.replace("on is_member", policy))
+    public = without_tenant.replace("no_tenant", "no_tenant, public")
+    assert any(change.fails for change in changes_between(teams(), public))
 
 
 def test_a_new_slot_needs_a_review():

@@ -34,7 +34,8 @@ cell Notes {
 CAN_READ = ("--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search")
 """As the image's own process, because the tests' Python may be in a home directory."""
 
-ASK = "import urllib.request as r; print(r.urlopen('http://127.0.0.1:8080/f').read().decode())"
+POST = """import urllib.request as r
+print(r.urlopen("http://127.0.0.1:8080/f", b"").read().decode())"""
 
 
 def test_image_runs_as_any_user_with_one_writable_directory(
@@ -58,7 +59,7 @@ def test_image_runs_as_any_user_with_one_writable_directory(
                 if " bus: " in line:
                     break
             assert any(" listening on " in line for line in lines), "".join(lines)
-            assert json.loads(inside(container, "/python/bin/python", "-c", ASK)) == {"result": 1}
+            assert json.loads(inside(container, "/python/bin/python", "-c", POST)) == {"result": 1}
             inside(container, f"/python/bin/{image.health[0]}", *image.health[1:])
             as_user = ["setpriv", "--reuid=1234567", "--regid=0", "--clear-groups", *CAN_READ]
             backup = ["/python/bin/python", "-m", "nodes", "backup", "localhost:8080", "-o", "-"]

@@ -10,6 +10,7 @@ from somac.codegen import generate
 from somac.load import load
 from somac.manifest import Manifest
 from somart.client import BaseAsyncClient, BaseClient
+from tests.support.faces import with_faces
 
 pytestmark = pytest.mark.slow
 
@@ -74,7 +75,8 @@ def test_the_fix_pins_the_client_beside_a_catch_all(project, client):
 
 def test_the_fix_pins_automatic_routes(project):
     cells = {
-        f"lib/{name}": f"cell {name.title()} {{ on {name}() [public] {{ 1 }} }}" for name in "ab"
+        f"lib/{name}": with_faces(f"cell {name.title()} {{ on {name}() [public] {{ 1 }} }}")
+        for name in "ab"
     }
     project.write({**cells, "main": "use lib::b\nuse lib::a"}).soma("fix")
     project.write({"main": "use lib"})

@@ -36,7 +36,7 @@ cell Main {
         ('agg(rows, "name", "age:mode")', ["A484"]),
         ('agg(rows, "name", "count", "age")', ["A484"]),
         ('agg(rows, "name", r => r.age, "count", "age:max")', []),
-        ("try { take(rows) }.error", []),
+        ("try { take(rows) }.error", ["A484"]),
         ("rows |> take()", ["A484"]),
         ('replace("a", "b")', ["A484"]),
     ],

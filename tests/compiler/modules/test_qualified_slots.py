@@ -122,7 +122,9 @@ def test_a_policy_reads_and_guards_the_named_slots(project):
         for id in [2, 4] { Blog.tags.set(id, { code: "{id}" }) }
     }
     on seen() [user] { [Shop.tags.keys, Blog.tags.keys] }"""
-    project.write({"main": source(app, shop=shop)}).soma("run", "fill")
+    main = source(app, shop=shop).replace("Int> [persistent]", "Int> [public]")
+    project.write({"main": main.replace("unique(code)", "unique(code), public", 1)})
+    project.soma("run", "fill")
     assert json.loads(project.soma("run", "seen", "--user", "ann")) == [[2], [2, 4]]
 
 
@@ -160,7 +162,7 @@ cell App {
     }
     scale { replicas: 3, consistency: strong, shard: App.uses }
     migrate 1 { convert App.uses(old: Int) { old + 1 } }
-    policy "tagged" for tag in App.uses { Shop.tags.has(tag) }
+    policy "tagged" [any_caller] for tag in App.uses { Shop.tags.has(tag) }
     rule "coded" [enforced] for tag in Shop.tags { tag.code != "" }
     state review [rows(App.uses)] {
         initial: fresh
