@@ -16,16 +16,18 @@ _ADDITIONS = """
     on flag(id: Int, wanted: Bool) [POST "/flags/{id}", public] {
         if flag_of(id) != wanted { transition(id, if wanted { "flagged" } else { "open" }) }
     }
-    on flag_of(id: Int) -> Bool [GET "/flags/{id}"] { get_status(id) == "flagged" }
+    on flag_of(id: Int) -> Bool [GET "/flags/{id}", public] { get_status(id) == "flagged" }
     on remind(article: Int, user: Int) [POST "/notices", public] {
         later _notify(article, user) [in 8s]
     }
     on _notify(article: Int, user: Int) { notices.set("article {article} to user {user}", true) }
-    on sent() -> List<String> [GET "/notices"] { notices.keys }
-    on credentials(id: String) [GET "/credentials/{id}"] {
+    on sent() -> List<String> [GET "/notices", public] { notices.keys }
+    on credentials(id: String) [GET "/credentials/{id}", public] {
         { token: issue_token(id), hash: Users.hash_of(id) }
     }
-    on inventory(first: Int, last: Int, people: Int) [GET "/inventory/{first}/{last}/{people}"] {
+    on inventory(first: Int, last: Int, people: Int)
+        [GET "/inventory/{first}/{last}/{people}", public]
+    {
         range(first, last) |> map(n => facts(0 - n - 1, "u{n % people}"))
     }
     on facts(id: Int, who: String) -> Map {
@@ -33,7 +35,7 @@ _ADDITIONS = """
         let said = comments_of(id) |> map(c => show_comment(who, c))
         { article: found, comments: said, hash: Users.hash_of(who), flag: flag_of(0 - id - 1) }
     }
-    on audit(low: Int) [GET "/audit/{low}"] {
+    on audit(low: Int) [GET "/audit/{low}", public] {
         let ids = range(low, low + 50)
         let all_comments = comments.values |> map(row => [row.article, row.id])
         let all_articles = articles.values |> map(row => [row.id, row.slug])

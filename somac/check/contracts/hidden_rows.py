@@ -16,6 +16,7 @@ from ...resolve.access.partial_loops import partial_loops
 from ...resolve.access.partial_reads import partial_reads
 from ...resolve.access.policies import BYPASS, PER_USER, restricting
 from ...resolve.access.rights import is_exempt, rights_of
+from ...resolve.code.bodies import Body
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
 from ..context import CheckContext, diagnose
@@ -57,8 +58,14 @@ def _misleading_reads(context: CheckContext) -> Iterator[Diagnostic]:
 def _fix(program: Program, check: AbsenceCheck) -> str:
     fix = f"select only rows that the caller may read, or read them in a helper with `[{BYPASS}]`"
     if has_own_rows(program, check):
-        fix += f"; if only the caller's rows are meant, add `{PER_USER}` to the handler"
+        fix += f"; if only the caller's rows are meant, {_per_user_edit(check.entry)}"
     return fix
+
+
+def _per_user_edit(entry: Body) -> str:
+    if is_generated(entry.name):  # a workflow cannot have the annotation
+        return f"move this to a helper with `[{PER_USER}]`"
+    return f"add `{PER_USER}` to the handler"
 
 
 def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
@@ -73,7 +80,7 @@ def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
         )
         fix = (
             f"reject such callers first with `require`, read the rows in a helper with"
-            f" `[{BYPASS}]`, or add `{PER_USER}` to the handler if only the caller's rows are meant"
+            f" `[{BYPASS}]`, or {_per_user_edit(entry)} if only the caller's rows are meant"
         )
         yield diagnose("W134", message, loop, fix)
 

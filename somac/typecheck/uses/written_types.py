@@ -9,7 +9,7 @@ identified by the id of its `TypeRef`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Hashable, Iterator
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -119,16 +119,28 @@ class WrittenTypes:
         if t.fingerprint(kind) in map(t.fingerprint, (declared.present, t.ANY, t.NEVER)):
             return
         known = self._written.setdefault(id(ref), {})
-        if len(known) >= WRITTEN_TYPES_MAX and t.fingerprint(kind) not in known:
+        if len(known) >= WRITTEN_TYPES_MAX and _identity(kind) not in known:
             kind = declared._replace(item=t.CUT_OFF) if declared.item else t.CUT_OFF
         absence = Absence.UNCHECKED if declared.dynamic else declared.absence
         new = Written(t.detached(kind).optional(absence), set())
-        written = known.setdefault(t.fingerprint(kind), new)
+        written = known.setdefault(_identity(kind), new)
         if (start := _known_start(key)) not in written.keys:
             written.keys.add(start)
             pending = self._untried.setdefault(id(ref), [])
             if not any(other is written for other in pending):
                 pending.append(written)
+
+
+def _identity(kind: Type) -> Hashable:
+    """Return the fingerprint of a written type, whatever the order of a row's fields.
+
+    Handlers that each add a field to a row would otherwise write every permutation of them.
+    """
+    row = kind.item or kind
+    if row.kind != "Shape" or not row.fields:
+        return t.fingerprint(kind)
+    row = row._replace(fields={name: row.fields[name] for name in sorted(row.fields)})
+    return t.fingerprint(kind._replace(item=row) if kind.item else row)
 
 
 def _alternatives(kind: Type) -> list[Type]:

@@ -12,6 +12,7 @@ import trio
 
 from somart.core.errors import CONFLICT, SomaError
 from somart.core.txn.transaction import CURRENT
+from somart.core.values.response_marker import has_error_status, response_property
 from tests.system.model.program_generator import CELL
 from tests.system.model.scenario_generator import Request
 
@@ -126,7 +127,7 @@ async def play(scenario, program, cluster):
 
 async def _invoke(request, app):
     try:
-        return OK, await app.invoke(CELL, request.handler, [request.number, request.k, request.v])
+        result = await app.invoke(CELL, request.handler, [request.number, request.k, request.v])
     except SomaError as error:
         if error.value is not None:
             return ABORTED, error.value
@@ -135,6 +136,9 @@ async def _invoke(request, app):
         if error.definite:
             return CONFLICTED if error.kind == CONFLICT else UNAVAILABLE, str(error)
         return INDEFINITE, str(error)
+    if has_error_status(result):
+        return ABORTED, response_property(result, "body")
+    return OK, result
 
 
 async def final_state(program, app):

@@ -58,6 +58,7 @@ class Program:
 
     def __init__(self, seed, backend):
         self._rng, self._backend = Random(f"program/{seed}"), backend
+        self._omits_persistent, self._returns_status = seed % 2 == 1, seed % 3 == 0
         kinds = self._draw(FEATURES, self._rng.randint(2, 4))
         if seed % 4 == 1:
             kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]
@@ -141,7 +142,10 @@ class Program:
         lines += sections + self._timer_blocks[:: -1 if upgraded else 1]
         lines += map(self._handler_source, self.transactions.values())
         lines.append(self._handler_source(self.contents, "[journal.list, local_journal.list, %s]"))
-        return indented("\n".join([*lines, "}", *self._other_cells]))
+        text = "\n".join([*lines, "}", *self._other_cells])
+        if self._omits_persistent:
+            text = re.sub(r" \[persistent\]|(?<=\[)persistent, ", "", text)
+        return indented(text)
 
     def _sharded(self):
         """Return the sections and the `shard` entry. A second plain Map is a reference slot."""
@@ -162,17 +166,22 @@ class Program:
                 call = f'if t{number}.error == () {{ t{number}.value }} else {{ "{FAILED}" }}'
             lines.append(f"let r{number} = {call}")
             if transaction.sleeps and number == 0:
-                lines.append("sleep(3)")
+                lines.append("sleep(3ms)")
         results = ", ".join(f"r{number}" for number in range(len(transaction.steps)))
         lines.append(f'let record = ["{transaction.name}", n, k, v, at, [{results}]]')
         if transaction.aborts:
             fallible = (n for n, step in enumerate(transaction.steps) if step.operation.may_fail)
             conditions = ["v != 7", *(f"t{number}.error == ()" for number in fallible)]
-            lines.append(f"require {' && '.join(conditions)} else 422 record")
+            lines.append(self._abort_source(" && ".join(conditions)))
         lines += ["journal.append(record)"] if transaction.in_journal else []
         if transaction.in_local_journal and transaction is not self.contents:
             lines.append("local_journal.append(record)")
         return "\n".join([*lines, result % "record", "}"])
+
+    def _abort_source(self, condition):
+        if self._returns_status:  # it is computed, since `check` rejects a known one after a write
+            return f'if !({condition}) {{ return response(to_int("422"), record) }}'
+        return f"require {condition} else 422 record"
 
 
 def indented(source):

@@ -21,6 +21,6 @@ def test_the_law_needs_shared_session_secrets(monkeypatch):
     assert "authentication required" in ClusterTrial(0).mismatch()
 
 
-def test_the_law_needs_the_warning(monkeypatch):
+def test_the_law_needs_the_error_for_an_unshared_cell(monkeypatch):
     monkeypatch.setattr(unshared_cells, "cluster_scale", lambda *_: None)
     assert "beats_were_apart" in ClusterTrial(0, forgotten=TIMER_CELL).mismatch()

@@ -1,7 +1,7 @@
 """The cluster law: a service responds alike on one node and through any node of three.
 
 The service has several files, sessions and a timer besides its drawn constructs. If it lacks a
-`scale` section somewhere, `check` must warn, and the law must hold after `soma fix`.
+`scale` section somewhere, `check` must reject it, and the law must hold once that is added.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from somac.frontend.diagnostics import Severity
 from tests.support.ports import free_port
 from tests.system.model.features.base import Mismatch, expect
 from tests.system.model.laws.constructs import generate_service
-from tests.system.model.laws.deployment import Deployment, expect_success
+from tests.system.model.laws.deployment import Deployment
 from tests.system.model.laws.nodes import TIMEOUT_SECONDS, SourceNode
 from tests.system.model.laws.service_program import MAIN_CELL, USERS, Call
 
@@ -67,11 +67,6 @@ class ClusterDeployment(Deployment):
         super().__init__(program)
         self._size, self._rng = size, rng
         self._members, self._cookies = [], {}
-
-    def fix(self):
-        """Run `soma fix`, and return the diagnostics that remain."""
-        expect_success("fix", self._unit.path)
-        return self._load()
 
     def launch(self):
         spec = compile_in_memory(self._unit)
@@ -141,9 +136,9 @@ class ClusterTrial:
         responses = []
         with ClusterDeployment(self.program, size, Random(f"nodes/{self.seed}")) as deployment:
             diagnostics = deployment.check()
-            if size > 1 and any(diagnostic.code == "W171" for diagnostic in diagnostics):
-                diagnostics = deployment.fix()
-                expect(all(d.code != "W171" for d in diagnostics), "unfixed: W171 remains")
+            if self.forgotten and any(diagnostic.code == "W171" for diagnostic in diagnostics):
+                self.program.add_section(SCALE, self.forgotten)
+                diagnostics = deployment.check()
             errors = [d.message for d in diagnostics if d.severity is Severity.ERROR]
             expect(not errors, f"rejected: {errors}")
             deployment.launch()
