@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
@@ -33,16 +33,22 @@ def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     yield from _invalid_memory(entries, f"cell '{cell.name}'")
 
 
+def _settings(entries: Iterable[n.ScaleEntry]) -> set[tuple[str, int | str, tuple[str, ...]]]:
+    return {(entry.key, entry.value, entry.others) for entry in entries}
+
+
 def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
     """Check that top-level `scale` sections are in the main file, and shard existing slots."""
     program = context.program
+    own = _settings(program_entries(program).values())
     for scale in (scale for module in program.modules[1:] for scale in module.scales):
-        yield diagnose(
-            "W172",
-            "a top-level `scale` has no effect in an imported file",
-            scale,
-            f"move it to the main file, {program.source.path}, or into a cell",
-        )
+        if not own or not _settings(scale.entries) <= own:  # a script may import a main file
+            yield diagnose(
+                "W172",
+                "a top-level `scale` has no effect in an imported file",
+                scale,
+                f"move or copy it to the main file, {program.source.path}, or move it into a cell",
+            )
     yield from _invalid_memory(program_entries(program), "the program")
     if (entry := program_entries(program).get("shard")) is None:
         return

@@ -3,6 +3,9 @@
 Each `cases/<area>/<name>.cell` has a `<name>.toml` that lists commands to run in order in one
 directory, and their expected results. A command is `run`, `test`, `check`, `verify`, `fix` or
 `serve` with its arguments. The file name is inserted after the command.
+
+A case about what faulty code does at run time lists the codes that `check` reports for it in
+`errors`, and its commands then run without the checker.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from typing import Any
 import pytest
 
 from somac.cli.commands import invoke
+from somac.cli.pipeline.compile_pipeline import CompilationUnit, read
 
 CASES = Path(__file__).parent / "cases"
 PROCESS_SECONDS = 30
@@ -51,6 +55,9 @@ def test_case(path, expected, tmp_path, monkeypatch, capsys):
     write_case(path, expected, folder)
     monkeypatch.chdir(folder)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    if "errors" in expected:
+        assert sorted({error.code for error in read(path.name).errors}) == expected["errors"]
+        monkeypatch.setattr(CompilationUnit, "errors", ())
     for run in expected["run"]:
         command, *arguments = run["args"]
         argv = [command, path.name, *arguments]

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.slow
 
 PROGRAMS = {
     "starter": """use main
+        scale { replicas: 3, consistency: strong, tolerance: 1 }
         cell Earlier {
             on fill() {
                 for (org, email) in [(1, "ann@example.com"), (2, "eve@example.com")] {

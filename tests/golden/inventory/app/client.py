@@ -42,19 +42,9 @@ class Client(BaseClient):
         result: dict[str, Value] = self._request("release", {"order": order}, "Map")
         return result
 
-    def order_of(self, order: str) -> dict[str, Value]:
-        """on order_of(order: String)"""
-        result: dict[str, Value] = self._request("order_of", {"order": order}, "Map")
-        return result
-
     def stock_of(self, item: str) -> dict[str, Value]:
         """on stock_of(item: String)"""
         result: dict[str, Value] = self._request("stock_of", {"item": item}, "Map")
-        return result
-
-    def report(self) -> list[dict[str, Value]]:
-        """on report()"""
-        result: list[dict[str, Value]] = self._request("report", {}, "List<Map>")
         return result
 
     @_builtins.property
@@ -93,19 +83,9 @@ class AsyncClient(BaseAsyncClient):
         result: dict[str, Value] = await self._request_async("release", {"order": order}, "Map")
         return result
 
-    async def order_of(self, order: str) -> dict[str, Value]:
-        """on order_of(order: String)"""
-        result: dict[str, Value] = await self._request_async("order_of", {"order": order}, "Map")
-        return result
-
     async def stock_of(self, item: str) -> dict[str, Value]:
         """on stock_of(item: String)"""
         result: dict[str, Value] = await self._request_async("stock_of", {"item": item}, "Map")
-        return result
-
-    async def report(self) -> list[dict[str, Value]]:
-        """on report()"""
-        result: list[dict[str, Value]] = await self._request_async("report", {}, "List<Map>")
         return result
 
     @_builtins.property

@@ -33,6 +33,7 @@ class _KeyValueBase(Cell):
                 "409": (("response", {"error": "String", "entry": "Map"}),),
             },
             "memory_only": True,
+            "rolls_back_on_error": True,
         },
         "entry_request": {
             "returns": "Map",
@@ -44,6 +45,7 @@ class _KeyValueBase(Cell):
                 "409": (("response", {"error": "String", "entry": "Map"}),),
             },
             "memory_only": True,
+            "rolls_back_on_error": True,
         },
         "read": {
             "returns": "Map",
@@ -51,6 +53,7 @@ class _KeyValueBase(Cell):
             "responses": ("404",),
             "bodies": {"404": (("response", {"error": "String"}),)},
             "memory_only": True,
+            "rolls_back_on_error": True,
         },
         "write": {
             "returns": "Map",
@@ -59,6 +62,7 @@ class _KeyValueBase(Cell):
             "responses": ("409",),
             "bodies": {"409": (("response", {"error": "String", "entry": "Map"}),)},
             "memory_only": True,
+            "rolls_back_on_error": True,
             "affinity": {"entries": "key"},
         },
         "erase": {

@@ -87,6 +87,7 @@ class _AccountsBase(Cell):
         "set_password": {
             "responses": ("400", "401", "422"),
             "requests": ("req",),
+            "rolls_back_on_error": True,
             "runs_as": "system",
         },
         "login": {"responses": ("401",), "requests": ("req",), "runs_as": "system"},
@@ -104,6 +105,7 @@ class _AccountsBase(Cell):
         "change_password": {
             "responses": ("401", "403", "422"),
             "requests": ("req",),
+            "rolls_back_on_error": True,
             "runs_as": "caller",
         },
         "request_email_change": {

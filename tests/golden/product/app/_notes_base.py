@@ -140,7 +140,7 @@ class _NotesBase(Cell):
         ),
     )
     soma_handler_facts = {
-        "init": {"responses": ("500",), "changes": False},
+        "init": {"responses": ("500",), "unserved": True, "changes": False},
         "list_notes": {
             "memory_only": True,
             "affinity": {"notes": "org"},

@@ -375,19 +375,13 @@ class Accounts(_AccountsBase):
     accounts = SlotDecl(
         "accounts",
         "Map<String, Account>",
-        (Prop("persistent"), Prop("unique", "email")),
+        (Prop("unique", "email"),),
         shared=True,
         **_PLANS.layout("Accounts.accounts"),
     )
     token_hashes = SlotDecl(
-        "token_hashes",
-        "Map<String, String>",
-        (Prop("persistent"), Prop("ttl", 1800000)),
-        shared=True,
+        "token_hashes", "Map<String, String>", (Prop("ttl", 1800000),), shared=True
     )
     email_changes = SlotDecl(
-        "email_changes",
-        "Map<String, EmailChange>",
-        (Prop("persistent"), Prop("ttl", 1800000)),
-        shared=True,
+        "email_changes", "Map<String, EmailChange>", (Prop("ttl", 1800000),), shared=True
     )

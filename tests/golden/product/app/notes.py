@@ -131,11 +131,7 @@ class Notes(_NotesBase):
     notes = SlotDecl(
         "notes",
         "Map<Int, Note>",
-        (
-            Prop("persistent"),
-            Prop("versioned", 7776000000, "ms"),
-            Prop("references", "org -> orgs", "cascade"),
-        ),
+        (Prop("versioned", 7776000000, "ms"), Prop("references", "org -> orgs", "cascade")),
         shared=True,
         **_PLANS.layout("Notes.notes"),
     )

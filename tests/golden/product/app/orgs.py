@@ -375,11 +375,7 @@ class Orgs(_OrgsBase):
     orgs = SlotDecl(
         "orgs",
         "Map<Int, Org>",
-        (
-            Prop("persistent"),
-            Prop("versioned", 7776000000, "ms"),
-            Prop("references", "owner -> accounts"),
-        ),
+        (Prop("versioned", 7776000000, "ms"), Prop("references", "owner -> accounts")),
         shared=True,
         **_PLANS.layout("Orgs.orgs"),
     )
@@ -387,7 +383,6 @@ class Orgs(_OrgsBase):
         "members",
         "Map<(Int, String), Membership>",
         (
-            Prop("persistent"),
             Prop("versioned", 7776000000, "ms"),
             Prop("references", "org -> orgs"),
             Prop("references", "user -> accounts", "cascade"),
@@ -398,7 +393,7 @@ class Orgs(_OrgsBase):
     invitations = SlotDecl(
         "invitations",
         "Map<(Int, String), Invitation>",
-        (Prop("persistent"), Prop("ttl", 604800000)),
+        (Prop("ttl", 604800000),),
         shared=True,
         **_PLANS.layout("Orgs.invitations"),
     )
