@@ -6,8 +6,10 @@ from contextlib import contextmanager
 from importlib import import_module
 from importlib.util import cache_from_source
 from pathlib import Path
+from unittest.mock import patch
 
 from somac.cli import run_command
+from somac.cli.pipeline.compile_pipeline import CompilationUnit
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text, read_source
 from somac.manifest import Manifest
@@ -38,6 +40,11 @@ def compile_text(text, *, path="app.cell", manifest=None):
 def compile_file(path, manifest=None):
     """Return the `ProgramSpec` of a file, `with_faces`."""
     return compile_text(read_source(Path(path)), path=str(path), manifest=manifest)
+
+
+def without_checker():
+    """Return a context in which the commands of this process run a program despite its errors."""
+    return patch.object(CompilationUnit, "errors", ())
 
 
 def build_package(path, dist, *options):

@@ -50,7 +50,7 @@ def _add_timer(program):
     program.add_section(f"every {_TICK_MS}ms {{ {MAIN_CELL}.beat() }}", cell=TIMER_CELL)
     body = 'beats.set("left", 9)\nbeats.set("start", now_ms())'
     program.add_route("POST start_beats", {}, body, weight=0)
-    body = f'return (beats["end"] ?? 0) - (beats["start"] ?? 0) >= {6 * _TICK_MS}'
+    body = f'return (beats["end"] ?? 0) - (beats["start"] ?? 0) >= {6 * _TICK_MS}ms'
     program.add_route("GET beats_were_apart", {}, body, weight=0)
     for method, target in (("POST", "/start_beats"), ("GET", "/beats_were_apart")):
         program.last_calls.append(Call(method, target, None, USERS[0]))

@@ -20,6 +20,7 @@ CONSTRUCTS = {}
 """Each construct and the share of programs that have it, by name, in the order of application."""
 DRAWN_IDS = "tickets"
 """The slot whose keys come from `next_id()`, which may skip numbers."""
+PROTECTED_SLOTS = {"items", "teams", "seats", "chores"}
 REQUEST = {"req": "Request"}
 EXISTING = '(items[$key] ?? fail(404, "no such item"))'
 
@@ -38,15 +39,28 @@ def generate_service(seed):
         if program.rng.random() < share:
             program.traits.add(name)
             add(program, program.rng)
+    if "policies" in program.traits:
+        _open_other_slots(program)
     if program.pending:
         access = "public, scan" + (", bypass_policies" if "policies" in program.traits else "")
         program.add_route("GET pending", {}, " || ".join(program.pending), access=access, weight=0)
     return program
 
 
+def _open_other_slots(program):
+    for cell in program.cells.values():
+        for name in cell.slots.keys() - PROTECTED_SLOTS:
+            cell.slots[name][1].append("public")
+
+
+def _per_user(program, *others):
+    """Return the annotations of a handler whose writes depend on the items that it sees."""
+    return [*others, "per_user"] if program.hides_items else list(others)
+
+
 def _audience(program, rng):
-    """Return no audience or one, as a list of options."""
-    choices = [[], ["public"], ["caller"], ["row items[$key]"], ["row items[$key]"]]
+    """Return the audience that a program with policies needs, as a list of options."""
+    choices = [["caller"], ["public"], ["caller"], ["row items[$key]"], ["row items[$key]"]]
     return rng.choice(choices) if "policies" in program.traits else []
 
 
@@ -134,7 +148,7 @@ def queries(program, rng):
             condition = f"r.{tested.name} {rng.choice(['!= () &&', '== () ||'])} {condition}"
         name = f'"{order.name}"'
         if number == 1:  # a name that is computed at run time
-            name = f'if bound == () {{ "edits" }} else {{ {name} }}'
+            name = f'if to_string(bound) == "edits" {{ "edits" }} else {{ {name} }}'
         endings = [
             f'sort_by("{order.name}", "{rng.choice(["asc", "desc"])}") |> take(2)',
             f"sort_by({name}) |> drop(1) |> first()",
@@ -204,7 +218,7 @@ def signals(program, rng):
     program.add_slot("heard", "List<Draft>", cell="Listener")
     program.add_section("on announced(draft: Draft) { heard.append(draft) }", cell="Listener")
     program.add_section("on recall() { heard.list }", cell="Listener")
-    body = 'emit announced(«draft») [to "drafts"]\n«Listener.recall()»'
+    body = 'emit announced(«draft») [to "drafts", public]\n«Listener.recall()»'
     program.add_route("POST announce", {"draft": "Draft"}, body, weight=2)
 
 
@@ -229,6 +243,10 @@ def policies(program, rng):
     readers = rng.choice(
         ["true", "row.owner == caller.user", 'row.edits > 0 || row.owner == "ann"']
     )
+    program.hides_items = readers != "true"
+    for route in program.routes:
+        if route.name == "toggle":
+            route.access = ", ".join(_per_user(program, route.access))
     program.add_section(f"""policy "readers" [read] for row in items {{ {readers} }}
         policy "owners write" [write] for row in items {{ row.owner == caller.user }}""")
 
@@ -282,7 +300,7 @@ def jobs(program, rng):
         f"cell type Receipt {{ value: {value}, text: String, item: Item? }}"
     )
     channels = 'to «["inbox:ann", "inbox:{type_of(value)}"]»'
-    program.add_section(f"""on deliver($params, value: {value}) {{
+    program.add_section(f"""on deliver($params, value: {value}) {_options(_per_user(program))} {{
         receipts.append({{ value, text: "{{type_of(value)}} {{value}}", item: items[$key] }})
         queued.delete($key)
         publish("delivered", value) {_options([channels, *_audience(program, rng)])}
@@ -324,7 +342,8 @@ def round_trips(program, rng):
         require trips |> all(trip => trip == parcel) else 500 "{parcel} came back as {trips}"
         require len(distinct(trips)) == 1 else 500 "distinct tells apart {trips}"
         parcel"""
-    program.add_route("POST round_trip", {**program.key, "value": value}, body, weight=4)
+    options = {"access": ", ".join(_per_user(program, "user")), "weight": 4}
+    program.add_route("POST round_trip", {**program.key, "value": value}, body, **options)
 
 
 @construct(share=0.3)
@@ -382,6 +401,11 @@ def foreign_keys(program, rng):
     # The copy leaves the later draws as they are, on which the seeds of reverted fixes depend.
     action = rng.choice([False, True]) * copy(rng).choice([", cascade", ", set_null"])
     program.add_property("items", f"references(parent -> parents{action})")
+    if action:
+        sections = program.cells[MAIN_CELL].sections
+        sections[:] = (
+            x.replace('write" [write]', 'write" [write, except_cascade]') for x in sections
+        )
     program.add_route("PUT add_parent", {"id": key}, "parents.set(«id», true)")
     program.add_route("POST drop_parent", {"id": key}, "parents.delete(«id»)", weight=2)
 
@@ -397,8 +421,10 @@ def model_features(program, rng):
     if getattr(feature, "evicts", False):
         program.excluded_laws.add("export_import")  # an export has no order of insertion
     program.samples |= {"n": range(20), "k": KEYS[:3], "v": range(1, 8)}
-    program.add_section(feature.declarations(None).replace("$", "model"), cell="Model")
-    program.declarations += filter(None, [feature.other_cells()])
+    opening = "[public, persistent" if "policies" in program.traits else "[persistent"
+    declarations = feature.declarations(None).replace("[persistent", opening)
+    program.add_section(declarations.replace("$", "model"), cell="Model")
+    program.declarations += filter(None, [feature.other_cells().replace("[persistent", opening)])
     for name, operation in feature.operations().items():
         body = operation.source.replace("$", "model")
         if operation.may_fail:
@@ -440,14 +466,16 @@ def failures(program, rng):
     """A guarded cell with a private slot, whose route catches or passes on a failure."""
     program.add_slot("attempts", "List<Int>", "private", cell="Guarded")
     program.cells["Guarded"].options = "[user]"
-    source = f"on _item($params) -> Item {{\nattempts.append(0)\nreturn {EXISTING}\n}}"
+    head = f"on _item($params) -> Item {_options(_per_user(program))}"
+    source = f"{head} {{\nattempts.append(0)\nreturn {EXISTING}\n}}"
     program.add_section(source, cell="Guarded")
     body = """let outcome = try { _item($args) }
         attempts.append(outcome.status)
         response(201, outcome?)"""
     options = {"cell": "Guarded", "access": "scan", "weight": 2}
     program.add_route("POST passed -> Response<Draft>", program.key, body, **options)
-    body = "let outcome = try { passed($args).body }\nreturn [outcome.reason, «attempts.list»]"
+    program.add_section("on _draft($params) -> Draft { passed($args).body }", cell="Guarded")
+    body = "let outcome = try { _draft($args) }\nreturn [outcome.reason, «attempts.list»]"
     program.add_route("POST caught", program.key, body, **options)
 
 
@@ -584,12 +612,13 @@ def batched_jobs(program, rng):
     program.add_slot("sweeps", "Map<Int, Bool>")
     program.declarations.append(f"cell type Swept {{ value: {value}, row: Item }}")
     program.add_slot("swept", "List<Swept>")
-    program.add_section(f"""on sweep(value: {value}) {{
+    program.add_section(f"""on sweep(value: {value}) {_options(_per_user(program))} {{
         each 1 row in items.values {{ swept.append({{ value, row }}) }}
         sweeps.delete(1)
         }}""")
     program.pending.append("sweeps.len > 0")
-    body = "sweeps.set(1, true)\nlater sweep(«value»)\nreturn true"
+    audience = "[caller]" if "policies" in program.traits else ""
+    body = f"sweeps.set(1, true)\nlater sweep(«value») {audience}\nreturn true"
     program.add_route("POST start_sweep", {"value": value}, body, weight=2)
     program.add_route("GET all_swept", {}, "swept.list")
 
@@ -681,7 +710,8 @@ def tenants(program, rng):
     )
     program.samples |= {"team": program.samples[kind][:2], "chore": [1, 2, 3]}
     body = "chores.set(chore, { team, parent: «first(chores.keys)» })\nchores.values"
-    program.add_route("PUT set_chore", {"team": kind, "chore": "Int"}, body, weight=4)
+    parameters = {"team": kind, "chore": "Int"}
+    program.add_route("PUT set_chore", parameters, body, access="user, per_user", weight=4)
     body = 'teams.set(team, items.len)\nseats.set((team, req.user), "owner")'
     options = {"access": "user, bypass_policies", "cell": "Teams"}
     program.add_route("PUT found_team", {**REQUEST, "team": kind}, body, **options)

@@ -10,6 +10,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 from somac.cli import run_command
+from tests.support.programs import without_checker
 from tests.system.model.laws.value_types import DECLARATIONS, TYPES, expression_of
 
 ENDINGS = (
@@ -108,7 +109,8 @@ class EntryPointTrial:
         with TemporaryDirectory() as folder:
             Path(folder, "soma.toml").write_text('[package]\nname = "law"\n')
             Path(folder, "app.cell").write_text(self.source(), "utf-8")
-            with redirect_stdout(StringIO()) as output, redirect_stderr(output):
+            # `check` rejects the entry points that discard an error.
+            with without_checker(), redirect_stdout(StringIO()) as output, redirect_stderr(output):
                 run_command(["test", str(Path(folder, "app.cell"))])
         stored = dict(re.findall(r"stored (\w+) (\[(?:true|false).*)", output.getvalue()))
         assert stored.keys() == ENTRY_POINTS.keys(), output.getvalue()
