@@ -59,16 +59,16 @@ def check_undone_writes(context: CheckContext) -> Iterator[Diagnostic]:
         keep = f"to keep the write, declare `[{COMMIT_ON_ERROR}]` on '{body.name}'"
         futile = writes.futile_writes(body)
         for result in writes.results(body):
-            if lost := next((node for node in futile if id(node) in result.possible), None):
-                place = f"{lost.span.source.path}:{lost.site.line}"
-                message = f"this error status always undoes the write at {place}"
-                yield trap("A481", message, result.node, f"remove the write; {keep}")
-            elif found := writes.error_after_write(body, result, {}):
+            if found := writes.error_after_write(body, result, {}):
                 status, write = found
                 place = f"{write.node.span.source.path}:{write.node.site.line}"
                 message = f"this responds with {status} after the write at {place}"
                 fix = f"write `fail({status}, …)`, which undoes the write, or test first; {keep}"
                 yield trap("A481", message, result.node, fix)
+            elif lost := next((node for node in futile if id(node) in result.possible), None):
+                place = f"{lost.span.source.path}:{lost.site.line}"
+                message = f"this error status always undoes the write at {place}"
+                yield trap("A481", message, result.node, f"remove the write; {keep}")
             elif callee := _committing_callee(context, body, result.node):
                 message = f"`{COMMIT_ON_ERROR}` of '{callee.name}' does not apply to this call"
                 fix = f"in '{callee.name}', write `fail(…)` and remove the annotation; {keep}"

@@ -207,3 +207,31 @@ def test_verify_fails_on_the_calls_that_check_cannot_foresee(tmp_path, word, cod
     result = call_soma("verify", path)
     assert result.code == code, result
     assert ("because a row of `tasks` is hidden" in result.out) == bool(code)
+
+
+BANK = """
+cell type Account { owner: String, balance: Int }
+cell Bank [user] {
+    memory { accounts: Map<String, Account> }
+    policy "private" for a in accounts { a.owner == caller.user }
+    on credit(to: String) {
+        let other = accounts[to]
+        if other != () { accounts.set(to, { ...other, balance: other.balance + 1 }) }
+    }
+    %s
+}"""
+DEBIT = """let mine = accounts[req.user] ?? fail(404, "no account")
+    accounts.set(req.user, { ...mine, balance: mine.balance - 1 })"""
+
+
+@pytest.mark.parametrize(
+    ("route", "codes"),
+    [
+        ('on hook(to: String) [POST "/hook", public] { credit(to) }', ["W129"]),
+        (f'on pay(req: Request, to: String) [POST "/pay"] {{ {DEBIT}  credit(to) }}', ["W129"]),
+        ('on hook(to: String) [POST "/hook", public, bypass_policies] { credit(to) }', []),
+        ('on top_up(to: String) [POST "/top-up"] { credit(to) }', []),
+    ],
+)
+def test_a_write_is_not_skipped_because_the_row_of_another_user_is_hidden(route, codes):
+    assert codes_of(BANK % route) == codes

@@ -125,3 +125,16 @@ def test_global_keeps_the_stored_constraint(tmp_path, monkeypatch):
     properties = slots_of(load_program(program.read_text()).live[0])["pages"].properties
     plain = slots_of(load_program(sites("tenant(org), unique(slug)")).live[0])["pages"].properties
     assert repr(properties) == repr(plain)
+
+
+@pytest.mark.parametrize(
+    ("policy", "codes"),
+    [
+        ("[public] for n in notes { n > 0 }", ["E553"]),
+        ("for n in notes { n > 0 }", []),
+        ("for n in notes { caller.claims.banned != true }", ["E554"]),
+        ("for n in notes { caller.claims.active == true }", []),
+    ],
+)
+def test_a_policy_does_not_grant_by_accident(policy, codes):
+    assert codes_of(f'cell A {{ memory {{ notes: Map<Int, Int> }} policy "p" {policy} }}') == codes

@@ -159,6 +159,19 @@ def test_a_helper_passes_a_clients_text_on_to_the_page():
     assert [d.code for d in diagnostics(f"cell A {{ {source} }}")] == ["A320"]
 
 
+@pytest.mark.parametrize(
+    ("code", "source"),
+    [
+        ("A320", 'on f(t: String) [GET "/"] { response(200, t, "Content-Type", "text/html") }'),
+        ("A320", 'on f() [GET "/"] { html(texts["a"] ?? "") }'),
+        ("A496", 'on f() [GET "/"] { redirect(texts["a"] ?? "/") }'),
+    ],
+)
+def test_a_clients_text_is_followed_through_slots_and_responses(code, source):
+    store = 'memory { texts: Map<String, String> } on g(t: String) [PUT "/"] { texts.set("a", t) }'
+    assert [d.code for d in diagnostics(f"cell A {{ {store} {source} }}")] == [code]
+
+
 def test_trusted_html_is_inserted_unescaped():
     source = 'cell A { on run(text: String) { markup("<p>{text}{trusted_html(text)}</p>") } }'
     Path("app.cell").write_text(source)

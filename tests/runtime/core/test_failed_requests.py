@@ -15,6 +15,8 @@ IGNORING = [
     (DOWN, "_send().body?.id"),
     (DOWN, "let reply = _send()  print(reply)  1"),
     (DOWN, "let _ = _send()  1"),
+    (DOWN, "let reply = _send()  print(reply.status)  1"),
+    (DOWN, 'let status = _send().status  print("got {status}")  1'),
     (DOWN, "_send()?  1"),
     (DOWN, "if _send().error != () { 1 } else { 2 }"),
     (DOWN, "_send().body.status"),
@@ -26,6 +28,7 @@ IGNORING = [
 TESTING = [
     (DOWN, "_send().status"),
     (DOWN, '_send()["status"]'),
+    (DOWN, 'let status = _send().status  print("got {status}")  status == 200'),
     (DOWN, "let { status } = _send()  status"),
     (DOWN, "match _send() { { status: 200 } -> 1  _ -> 2 }"),
     (DOWN, "_is_ok({ ..._send(), note: 1 })"),

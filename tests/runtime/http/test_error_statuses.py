@@ -110,6 +110,19 @@ def test_check_rejects_a_certain_write_before_an_error_status(body):
 @pytest.mark.parametrize(
     "body",
     [
+        'if n > 0 { if n > 5 { _store(n) }  return response(401, "no") }  n',
+        'if n == 0 { return n }  for i in range(0, n) { _store(i) }  response(401, "no")',
+    ],
+)
+def test_check_rejects_a_write_that_is_always_undone(body):
+    (error,) = a481("", body)
+    assert "always undoes the write" in error.message
+    assert a481(", commit_on_error", body) == []
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
         "_store(n)  _show(n)",
         "_store(n)  _send(201)",
         'if n > 0 { _store(n) }  if n <= 0 { return response(400, "no") }  n',
