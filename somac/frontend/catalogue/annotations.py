@@ -141,7 +141,7 @@ imports#stable-names-for-clients
     exported_as("Draft")    CELL RECORD SUM   the name that clients see
 
 cells#memory
-    persistent              SLOT           data survives restarts
+    persistent              SLOT           data survives restarts, which is the default
     ephemeral               SLOT           data is lost at a restart
     consistent              SLOT           all readers see the same order of writes
     eventual                SLOT           replicas converge eventually

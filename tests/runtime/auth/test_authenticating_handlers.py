@@ -56,17 +56,19 @@ cell A {
         sign_in("eve", [], { team: "x" })
         issue_token("jo", [], { team: "x" })
     }
-    on me(req: Request) [GET "/me"] { [req.user, req.headers.authorization, req.headers["x-key"]] }
+    on me(req: Request) [GET "/me", public] {
+        [req.user, req.headers.authorization, req.headers["x-key"]]
+    }
     on admin() [GET "/admin", role(bob)] { 1 }
     on add(req: Request, text: String) [POST "/notes", user] {
         let note: Note = { team: req.claims.team, text }
         notes.set(next_id(), note)
-        publish("added", note)
+        publish("added", note) [row note of notes]
     }
     on shout(text: String) [POST "/shout", public, bypass_policies] {
         let note: Note = { team: "of ann", text }
         notes.set(0, note)
-        publish("added", note)
+        publish("added", note) [row notes[0]]
     }
     on texts() [GET "/notes", user] { notes.values |> take(9) |> map(note => note.text) }
     on listen() [GET "/listen", user] { sse("added") }

@@ -191,7 +191,7 @@ def test_cross_origin_pages_cannot_use_a_session(shop: Served) -> None:
     assert status("POST", "/order/pen", Origin=own, Sec_Fetch_Site="same-origin") == 200
     assert status("POST", "/order/pen", Origin=own) == 200
     assert status("POST", "/order/pen", Origin="https://evil.example") == 403
-    assert status("GET", "/order/pen", Sec_Fetch_Site="cross-site") == 403, "a picture that buys"
+    assert status("GET", "/order/pen", Sec_Fetch_Site="cross-site") == 405, "a picture that buys"
     assert status("GET", "/mine", Sec_Fetch_Site="cross-site") == 200, "a link to a page"
     everybody = Served(SHOP, MANIFEST, {**ENVIRONMENT, "KEYS": KEYS}, cors=("*",))
     headers = {**session, "Origin": "https://evil.example", "Sec-Fetch-Site": "cross-site"}
@@ -282,7 +282,7 @@ def test_an_outer_server_reports_the_scheme() -> None:
     scope: dict[str, Any] = {
         "type": "http",
         "http_version": "1.1",
-        "method": "GET",
+        "method": "POST",
         "path": "/promote/eve",
         "scheme": "https",
         "client": ("192.0.2.7", 4711),

@@ -79,10 +79,9 @@ def test_another_site_cannot_cause_effects_with_a_session(files, site, status):
         ('"/file", effects', '"/file"', "E403"),
         ("authenticate, effects", "authenticate", "E406"),
         ("add(token)", "sign_in(token)", "E406"),
-        ('POST "/login"', 'POST "/login", effects', "A107"),
     ],
 )
-def test_check_requires_the_annotation_exactly_where_it_has_a_meaning(old, new, code):
+def test_check_requires_the_annotation_where_a_read_has_effects(old, new, code):
     def codes(text):
         program = load_text(text, "app.cell").program
         return {diagnostic.code for diagnostic in check(program, Manifest())}
@@ -94,7 +93,7 @@ def test_check_requires_the_annotation_exactly_where_it_has_a_meaning(old, new, 
 @pytest.mark.parametrize(
     "handler",
     [
-        'on hit() [GET "/hit", effects] { hits.set("a", (hits["a"] ?? 0) + 1) }',
+        'on hit() [GET "/hit", public, effects] { hits.set("a", (hits["a"] ?? 0) + 1) }',
         """on hit(token: String) -> Caller? [authenticate, effects] {
             hits.set("a", (hits["a"] ?? 0) + 1)
             { user: token }

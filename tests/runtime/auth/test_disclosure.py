@@ -79,7 +79,7 @@ def test_an_error_handler_gets_the_text_of_the_default_response():
 @pytest.mark.parametrize(("target", "status"), [("/secret", 500), ("/parse", 422), ("/batch", 500)])
 def test_encrypted_values_reach_neither_local_clients_nor_the_dashboard(target, status, capsys):
     site = serve()
-    response = get(site, target)
+    response = trio.run(site.respond, Request("POST", target), True)
     dashboard = get(site, f"/__soma/state?token={dashboard_token()}")
     assert (response.status, dashboard.status) == (status, 200)
     assert b"row-2" not in response.body + dashboard.body
@@ -88,7 +88,7 @@ def test_encrypted_values_reach_neither_local_clients_nor_the_dashboard(target, 
 
 @pytest.mark.parametrize("local", [True, False])
 def test_an_outage_keeps_its_retry_fields_and_hides_the_database(local, monkeypatch):
-    site, request = serve(), Request("GET", "/fill")
+    site, request = serve(), Request("POST", "/fill")
     reason = 'the database postgresql://db7:5432/shop is unavailable: no route to "db7"'
     error = SomaError(reason, UNAVAILABLE)
     error.stored = 3

@@ -40,4 +40,4 @@ cell Pages {
 def test_an_unhandled_error_fails_the_call(result, status):
     ask = Served(PROGRAM.replace("RESULT", result)).ask
     assert ask("POST", "/").status == status
-    assert ask("GET", "/").json == {"result": 0 if status == 500 else 1}
+    assert ask("GET", "/").json == {"result": 0 if status >= 400 else 1}

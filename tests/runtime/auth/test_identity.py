@@ -57,10 +57,14 @@ cell A {
 """
 
 
+def serve(program):
+    manifest, _ = parse_manifest(TOML, Path("soma.toml"), "app")
+    return Served(program, manifest, {"SECRET": SECRET})
+
+
 @pytest.fixture
 def served():
-    manifest, _ = parse_manifest(TOML, Path("soma.toml"), "app")
-    return Served(PROGRAM, manifest, {"SECRET": SECRET})
+    return serve(PROGRAM)
 
 
 def login(served, name="ann"):
@@ -171,7 +175,11 @@ def test_operator_reads_are_audited(served, capsys):
 
 @pytest.mark.parametrize("loss", ["remove", "reset"])
 @pytest.mark.parametrize("handler", ["listen", "optional", "chosen", "follow", "once", "ws"])
-def test_a_stream_ends_when_access_is_lost(served, handler, loss):
+def test_a_stream_ends_when_access_is_lost(handler, loss):
+    # Only a route may write on a GET.
+    route = 'on once(req: Request) [GET "/once", effects, user]'
+    routed = PROGRAM.replace("on once(req: Request) [user]", route)
+    served = serve(routed if handler == "once" else PROGRAM)
     token, received, clock = login(served), [], MockClock()
 
     async def send(data):

@@ -122,8 +122,9 @@ def test_forwarded_headers_are_ignored_without_trusted_proxies(shop: Served) -> 
 def test_head_has_no_effect() -> None:
     counter = Served(
         "cell A { memory { n: Map<String, Int> [persistent] }"
-        ' on hit() { n.set("n", (n.get("n") ?? 0) + 1)  emit was_hit()  n.get("n") }'
-        " on id() { next_id() } }"
+        ' on hit() [GET "/hit", effects] {'
+        ' n.set("n", (n.get("n") ?? 0) + 1)  emit was_hit()  n.get("n") }'
+        ' on id() [GET "/id", effects] { next_id() } }'
         " cell B { memory { m: List<Int> } on was_hit() { m.append(1) } on heard() { m.len } }"
     )
     assert counter.ask("GET", "/hit").json == {"result": 1}
@@ -135,7 +136,10 @@ def test_head_has_no_effect() -> None:
 
 def test_head_has_no_irreversible_effects(tmp_path: Path) -> None:
     file = tmp_path / "seen"
-    writer = Served(f'cell A {{ on hit() {{ write_file("{file}", "x") }} on ask() {{ 1 }} }}')
+    writer = Served(f"""cell A {{
+        on hit() [GET "/hit", effects] {{ write_file("{file}", "x") }}
+        on ask() [GET "/ask"] {{ 1 }}
+    }}""")
     answer = writer.ask("HEAD", "/hit")
     assert (answer.status, answer.headers["allow"].split(", ")[0]) == (405, "GET")
     assert not file.exists()

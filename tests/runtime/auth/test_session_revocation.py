@@ -42,7 +42,7 @@ def test_logout_revokes_only_that_session(shop):
 def test_a_failed_or_head_logout_revokes_nothing(shop):
     ann = login(shop, "ann")
     assert shop.ask("POST", "/failed_logout", headers=ann).status == 409
-    assert shop.ask("HEAD", "/logout", headers=ann).status == 200
+    assert shop.ask("HEAD", "/logout", headers=ann).status == 405
     assert statuses(shop, ann) == [200]
 
 

@@ -10,7 +10,7 @@ import pytest
 import trio
 import trio.testing
 
-from somart import App, Cell, ProgramSpec, SlotDecl, Value, handler
+from somart import App, Cell, ProgramSpec, Prop, SlotDecl, Value, handler
 from somart import std as so
 from somart.core.executor.app import current_app
 from somart.core.executor.cell_locks import CellLocks
@@ -22,7 +22,7 @@ class Shop(Cell):
     """Pays by a provider that takes a second, in the four ways in which that can stand."""
 
     soma_name = "Shop"
-    orders = SlotDecl("orders", "Map<String, Int>", ())
+    orders = SlotDecl("orders", "Map<String, Int>", (Prop("ephemeral"),))
     asked = 0
 
     @handler("ping")

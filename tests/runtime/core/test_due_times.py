@@ -59,7 +59,8 @@ def test_a_failed_run_is_not_repeated(machine: Machine) -> None:
 
 def test_timers_of_a_stateless_cell_count_from_startup(machine: Machine) -> None:
     spec = compile_text(
-        'cell Beat { memory { n: Map<String, Int> } every 1h { n.set("n", (n.get("n") ?? 0) + 1) }'
+        "cell Beat { memory { n: Map<String, Int> [ephemeral] }"
+        ' every 1h { n.set("n", (n.get("n") ?? 0) + 1) }'
         ' on beats() { n.get("n") ?? 0 } }'
     )
     machine.run(spec, minutes=50)

@@ -124,13 +124,14 @@ def test_tests_jobs_and_timers_are_checked(soma_on):
     tests = """cell test T {
         rules { assert try { book("a", 1, 2) }.error |> contains("violated") }
         test "handler" { assert try { book("a", 1, 2) }.error |> contains("violated") }
-        test "background" { enqueue()  let ran = try { advance(2min) }  assert booked() == [] }
+        test "background" {
+            enqueue()
+            assert try { advance_clock(2min) }.error |> contains("violated")
+            assert booked() == []
+        }
     }"""
     done = soma_on(shop(BALANCED).replace("on booked()", more) + tests, "test")
-    assert (done.code, done.output.splitlines()[-1]) == (
-        0,
-        "3 tests: 3 passed, 0 failed",
-    ), done.output
+    assert (done.code, done.out.splitlines()[-1]) == (0, "3 tests: 3 passed, 0 failed"), done.output
 
 
 @pytest.mark.slow

@@ -110,22 +110,21 @@ def test_a_guard_that_transitions_its_own_entity_is_rejected() -> None:
     )
 
 
-@pytest.mark.parametrize(("props", "kept"), [((Prop("persistent"),), "y"), ((), "x")])
-def test_states_persist_when_any_slot_of_the_program_does(
-    tmp_path: Any, props: tuple[Prop, ...], kept: str
-) -> None:
+@pytest.mark.parametrize("props", [(), (Prop("ephemeral"),)])
+def test_states_persist_whatever_the_slots_do(tmp_path: Any, props: tuple[Prop, ...]) -> None:
     spec = ProgramSpec(
         "p", (cell("A", m=machine("m", "x>y")), cell("B", s=SlotDecl("s", "Map", props)))
     )
     with App(spec, StandaloneEngine(tmp_path)) as app:
         do(app, lambda c: c.transition(1, "y"))
     with App(spec, StandaloneEngine(tmp_path)) as app:
-        assert do(app, lambda c: c.get_status(1)) == kept
+        assert do(app, lambda c: c.get_status(1)) == "y"
 
 
 def test_ids_count_per_cell_and_persist_with_any_slot_of_the_cell(tmp_path: Any) -> None:
-    kept = {"s": SlotDecl("s", "Map"), "t": SlotDecl("t", "Map", (Prop("persistent"),))}
-    spec = ProgramSpec("p", (cell("A", **kept), cell("B", s=SlotDecl("s", "Map")), cell("C")))
+    volatile = (Prop("ephemeral"),)
+    mixed = cell("A", s=SlotDecl("s", "Map", volatile), t=SlotDecl("t", "Map"))
+    spec = ProgramSpec("p", (mixed, cell("B", s=SlotDecl("s", "Map", volatile)), cell("C")))
     for first in ([1, 1, 1], [3, 1, 3]):
         with App(spec, StandaloneEngine(tmp_path)) as app:
             for index, number in enumerate(first):

@@ -18,6 +18,7 @@ from somart import (
     App,
     Cell,
     ProgramSpec,
+    Prop,
     SlotDecl,
     SomaError,
     StandaloneEngine,
@@ -321,7 +322,7 @@ def test_a_damaged_database_is_a_clear_error(tmp_path: Path) -> None:
 
 
 def test_programs_without_persistent_slots_leave_no_files(tmp_path: Path, clock: Clock) -> None:
-    parts = {"soma_name": "C", "s": SlotDecl("s", "Map")}
+    parts = {"soma_name": "C", "s": SlotDecl("s", "Map", (Prop("ephemeral"),))}
     with App(ProgramSpec("p", (type("C", (Cell,), parts),)), StandaloneEngine(tmp_path / "d")):
         pass
     assert not (tmp_path / "d").exists()

@@ -22,7 +22,10 @@ def test_stored_duplicates_stay_readable_and_writable(soma_on):
 
 
 def test_the_records_of_a_log_are_unique(soma_on):
-    source = users("unique(email)", 'on run() { for i in [1, 2] { users.append({ email: "e" }) } }')
+    source = """cell A {
+        memory { users: List<Map> [unique(email)] }
+        on run() { for i in [1, 2] { users.append({ email: "e" }) } }
+    }"""
     assert "unique(email) of slot 'users' violated" in soma_on(source, "run").output
 
 

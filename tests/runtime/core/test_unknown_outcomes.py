@@ -67,7 +67,7 @@ def test_the_failure_covers_every_attempt(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("condition", "evidence"),
     [
-        ("!error.outcome_unknown", "404"),
+        ("error.outcome_unknown == false", "404"),
         ("error.outcome_unknown && error.status == 404", "an earlier attempt"),
     ],
 )

@@ -224,7 +224,7 @@ def test_an_embedding_program_gets_a_large_file_back(tmp_path, monkeypatch):
 def test_a_test_block_reads_joins_and_stubs_files(soma_on):
     text = """cell A {
         memory { files: Map<Int, File> [persistent] }
-        on relay(file: File) [PUT "/f", max_body("1MiB")] {
+        on relay(file: File) [PUT "/f", max_body("1MiB"), effects] {
             files.set(1, file)
             let reply = http_request("PUT", "http://peer.test/b", { body: file, as_file: true })
             files.set(2, join_files([file, reply.body]))

@@ -40,8 +40,8 @@ ROUTE = """
 PROGRAM = """cell type Attachment { variants { Attached(File), Missing } }
 cell Drive {
     memory {
-        files: Map<String, File> [persistent]
-        streamed: Map<String, File> [persistent]
+        files: Map<String, ROW> [persistent]
+        streamed: Map<String, ROW> [persistent]
         singles: Map<String, File> [persistent, unique(content)]
     }
     on stream(id: String, file: File) [PUT "/s/{id}", max_body("1MiB")] {
@@ -70,13 +70,12 @@ test "uses" {
 
 @pytest.fixture
 def check(tmp_path, monkeypatch, capfd):
-    def run(expressions, checks):
+    def run(expressions, checks, row="File"):
         routes = "".join(ROUTE.format(at=at, expression=x) for at, x in enumerate(expressions))
         (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
         (tmp_path / "sizes.py").write_text('def size(file):\n    return len(file["content"])\n')
-        (tmp_path / "app.cell").write_text(
-            PROGRAM.replace("ROUTES", routes).replace("CHECKS", "\n".join(checks))
-        )
+        program = PROGRAM.replace("ROW", row).replace("ROUTES", routes)
+        (tmp_path / "app.cell").write_text(program.replace("CHECKS", "\n".join(checks)))
         monkeypatch.chdir(tmp_path)
         assert run_command(["test", "app.cell"]) == 0, "".join(capfd.readouterr())
 
@@ -101,6 +100,7 @@ def test_a_streamed_file_gives_the_results_of_one_in_memory(check):
 
 
 def test_any_other_use_of_its_content_fails(check):
+    """`soma check` rejects these uses unless the file is in a value of type `Any`."""
     errors = (f"to_string({get(f'/use{at}/s')}.body)" for at in range(len(FAILING)))
     tried = [f"(try {{ {expression} }}).error" for expression in FAILING]
-    check(tried, [f'assert contains({error}, "read `file.content`")' for error in errors])
+    check(tried, [f'assert contains({error}, "read `file.content`")' for error in errors], "Any")

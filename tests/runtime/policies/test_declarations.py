@@ -12,9 +12,10 @@ PAGE = "on page() [bounded] { docs.values |> take(5) }"
 
 
 def errors(text):
+    """Return all errors except W123, since each case gives only some of the slots a policy."""
     unit = loaded(text)
     found = unit.diagnostics or check(unit.program, Manifest())
-    return "\n".join(one.message for one in found if one.severity is Severity.ERROR)
+    return "\n".join(d.message for d in found if d.severity is Severity.ERROR and d.code != "W123")
 
 
 @pytest.mark.parametrize(

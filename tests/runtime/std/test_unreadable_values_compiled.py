@@ -9,8 +9,8 @@ from somac.cli.commands import invoke
 PROGRAM = """cell A {
     memory { rows: Map<String, Any> }
     on _fill(amount: Any) { for i in range(0, 2000) { rows.set(i, map("n", amount)) } }
-    on indexed() {
-        _fill("12,50")
+    on indexed(amount: Any) {
+        _fill(amount)
         rows.values |> sort_by("n") |> top(3)
     }
     on page(n: Any) { rows.keys |> top(n) }
@@ -27,7 +27,7 @@ PROGRAM = """cell A {
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["indexed"], 'sort_by: row 1, field "n": "12,50" is not a number'),
+        (["indexed", "12,50"], 'sort_by: row 1, field "n": "12,50" is not a number'),
         (["page", "many"], '"many" is not a number'),
         (["missing"], "() is not a number"),
         (["load"], "2 of 3 items are stored, item 3 failed: cannot store"),

@@ -252,12 +252,13 @@ def test_check_rejects_a_misuse(handler, message):
 @pytest.mark.parametrize(
     ("handlers", "is_reported"),
     [
-        ("on f(form: Form<D>) { form.value }", True),
+        ("face { signal f(form: Form<D>) } on f(form: Form<D>) { form.value }", True),
+        ("on f(form: Form<D>) { form.value }", False),
         ("on _f(form: Form<D>) { form.value }", False),
         ('on f(form: Form<D>) { form.value } on g(form: Form<D>) [POST "/"] { f(form) }', False),
     ],
 )
-def test_check_warns_of_a_form_that_is_served_by_name(handlers, is_reported):
+def test_check_rejects_a_form_that_is_served_by_name(handlers, is_reported):
     reported = diagnostics(f"cell type D {{ title: String }} cell A {{ {handlers} }}")
     assert ("A469" in {each.code for each in reported}) == is_reported
 

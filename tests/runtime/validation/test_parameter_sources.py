@@ -72,7 +72,8 @@ def test_a_query_record(api):
 
 def test_a_request_without_a_body_has_its_record_in_the_query(api):
     assert api.ask("POST", "/open?label=a&id=3&utm=1").json == ["a", {"id": 3}]
-    assert api.post("/open?label=a&id=3", {"id": 4}).json == ["a", {"id": 4}]
+    assert api.post("/open?label=a", {"id": 4}).json == ["a", {"id": 4}]
+    assert invalid_fields(api.post("/open?label=a&id=3", {"id": 4})) == ["id"]
     assert invalid_fields(api.ask("POST", "/open?label=a&id=x")) == ["data.id"]
     assert invalid_fields(api.ask("POST", "/open?label=a&utm=1")) == ["data"]
 

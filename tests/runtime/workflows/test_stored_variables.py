@@ -170,9 +170,9 @@ def test_a_parameter_can_be_declared_again():
     assert (variables["xs"], diagnostics) == ("Any", [])
 
 
-def test_an_error_that_the_stored_type_hides_is_a_warning():
-    (warning,) = lowered("let x = push(all, order()) |> drop(1)", "print(first(x).total)")[1]
-    assert (warning.code, warning.severity) == ("A269", Severity.WARNING)
-    assert "`first(x)` may be `()`" in warning.message
+def test_an_error_that_the_stored_type_hides_is_reported():
+    (hidden,) = lowered("let x = push(all, order()) |> drop(1)", "print(first(x).total)")[1]
+    assert (hidden.code, hidden.severity) == ("A371", Severity.ERROR)
+    assert "`first(x)` may be `()`" in hidden.message
     (error,) = lowered("let x = all", "print(first(x).total)")[1]
     assert error.severity is Severity.ERROR
