@@ -11,7 +11,7 @@ cell Desk {
     memory { notes: Map<String, String> }
     state order { initial: open  open -> paid -> sent  * -> dropped }
     on double(n: Int) { n * 2 }
-    on login(email: String) [rate_limit(5, "15min", email)] { email }
+    on login(email: String) [POST "/login", public, rate_limit(5, "15min", email)] { email }
 """
 ROWS = """\
 let rows = [

@@ -99,7 +99,11 @@ def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     elif kind.absence and kind.kind != "Bool":
         message = "`!` expects a Bool, and fails if the value is missing"
         hint = "test for a missing value with `== ()`"
-        yield _suggest_replacement(node, message, hint, f"{tested} {sign} ()")
+        error = _suggest_replacement(node, message, hint, f"{tested} {sign} ()")
+        if kind.dynamic and sign == "==":
+            # An untyped value may be a flag, for which `== ()` would not match `false`.
+            error = replace(error, fix=f"{error.fix}, or `{tested} != true` if it is a flag")
+        yield error
     elif kind.kind in _SIZED:
         hint = "test for an empty value with `len(x) == 0`"
         message = "`!` expects a Bool, and fails for this value"

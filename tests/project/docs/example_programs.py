@@ -33,6 +33,7 @@ def check_example(text: str, expected: str, tmp_path: Path) -> None:
 
 
 MARK = "--- "
+USES_ROWS = re.compile(r'(?<!")\brows\b(?!:)')
 
 
 def builtins_program(examples: list[BuiltinDoc]) -> str:
@@ -40,11 +41,9 @@ def builtins_program(examples: list[BuiltinDoc]) -> str:
     handlers, shows = [], []
     for number, entry in enumerate(examples):
         native = entry.name not in BUILTINS
-        rows = "" if native or "rows" not in entry.example else ROWS
+        rows = ROWS if USES_ROWS.search(entry.example) and not native else ""
         mark = " [native]" if native else ""
         handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")
-        value = (
-            f"let v{number} = example{number}() if v{number} != () {{ print(to_json(v{number})) }}"
-        )
-        shows.append(f'{value} print("{MARK}{entry.name}")')
-    return "\n".join([SETTING, *handlers, "on run() {", *shows, "}", "}"])
+        shows.append(f'_show(example{number}()) print("{MARK}{entry.name}")')
+    handlers.append("on _show(value: Any) { if value != () { print(to_json(value)) } }")
+    return "\n".join([SETTING, *handlers, "on run() [effects] {", *shows, "}", "}"])

@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "reference" / "builtins.md"
 SERVED = """
-cell Doubles {
+cell Doubles [public] {
     on double(n: Int) { n * 2 }
     on ws(message: String) { message }
 }

@@ -64,14 +64,29 @@ def test_a_topic_has_a_section(topic: str) -> None:
     assert any(TOPICS[topic] in body and len(body.split()) >= 40 for body in bodies)
 
 
-def problems(text: str, folder: Path) -> list[str]:
-    """Return the errors and deprecations of a program."""
+LOGIN_SETTINGS = """
+[auth.jwt]
+secret = "env:S"
+[auth.login.corp]
+issuer = "i"
+client_id = "c"
+[webhooks.stripe]
+secret = "env:S"
+"""
+
+
+def problems_under(settings: str, text: str, folder: Path) -> list[str]:
     loaded = load_text(text, str(folder / "page.cell"))
-    settings = '[auth.jwt]\nsecret = "env:S"\n[auth.login.corp]\nissuer = "i"\nclient_id = "c"'
-    settings += '\n[webhooks.stripe]\nsecret = "env:S"'
     manifest, _ = parse_manifest(settings, folder / "soma.toml", "page")
     found = (*loaded.diagnostics, *(check(loaded.program, manifest) if loaded.program else ()))
     return [d.message for d in found if d.severity is Severity.ERROR or d.code == DEPRECATED]
+
+
+def problems(text: str, folder: Path) -> list[str]:
+    """Return the errors and deprecations of a program, apart from missing settings of logins."""
+    found = problems_under("", text, folder)
+    remaining = problems_under(LOGIN_SETTINGS, text, folder) if found else []
+    return [message for message in found if message in remaining]
 
 
 def test_an_older_form_is_a_problem(tmp_path: Path) -> None:
@@ -88,6 +103,8 @@ def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None
         for block in fences(page)
         # A test file or a migration is no program. The commands of its page check it with one.
         if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))
+        # A page may show a faulty program, and the error that it gets.
+        if f"$ soma check {block.title}\nerror: " not in page.read_text("utf-8")
     }
     for folder in ("lib", "passwords"):
         shutil.copytree(STARTER / folder, tmp_path / folder)

@@ -110,7 +110,8 @@ def test_the_manual_is_a_site(site: Path) -> None:
         assert name not in searched
     assert "limitations" in searched
     assert "`" not in texts(site / "verification.html", ".md-nav--primary")[0]
-    order = {"index": "docs", "docs": "getting-started", "CHANGELOG": __version__}
+    newest = re.findall(r"^## (\d\S+)$", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.M)[0]
+    order = {"index": "docs", "docs": "getting-started", "CHANGELOG": newest}
     for name, following in order.items():
         [link] = select(site / f"{name}.html", ".md-footer__link--next")
         assert link["href"].removeprefix("./") == f"{following}.html"
