@@ -160,13 +160,14 @@ ADVISED = [
     'on f() { let all = s.values |> map(n => "<p>{n}</p>") |> join("") html(all) }',
     'on f() { let page = "" for n in s.values { page = page + n } html(page) }',
     "on f(page: String) { html(page) }",
+    'on f() { html(s.get("page")) }',
 ]
 FINE = [
     'on f(n: Int) { html("<p>{n} of {s.len}</p>") }',
     'on f(name: String) { let safe = escape_html(name) html("<p>{safe}</p>") }',
     'on f(name: String) { let part = markup("<p>{name}</p>") html(404, part) }',
     'on f(name: String) { let word = if name == "x" { "a" } else { "b" } html("<p>{word}</p>") }',
-    'on f() { html(s.get("page")) }',
+    'on f() { html(trusted_html(s.get("page"))) }',
     'on f(html: String) { html("<p>fixed</p>") }',
     'on f(id: String) { let to = valid_transitions(id) |> join(" ") html("<p>{to}</p>") }',
     'on f() { let all = s.values |> map(n => markup("<p>{n}</p>")) |> join("") html(all) }',
