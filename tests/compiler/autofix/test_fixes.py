@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -134,13 +135,14 @@ PROPERTIES = st.lists(NAMES | st.sampled_from(["versioned", "capacity(3)"]), min
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(PROPERTIES, st.sampled_from([", ", " ", ",\n  // why\n  "]), st.lists(NAMES, max_size=4))
-def test_all_property_conflicts_are_resolved(
+def test_all_conflicts_of_durability_are_resolved(
     properties: list[str], separator: str, signals: list[str]
 ) -> None:
     face = " ".join(f"signal {name}_x(a: Int)" for name in signals)
     text = f"cell A {{ face {{ {face} }} memory {{ s: Map [{separator.join(properties)}] }} }}"
     result = fixed(text)
-    assert not codes(result) & {"E101", "E111", "E120"}
+    assert not codes(result) & {"E111", "E120"}
+    assert not {"ephemeral", "persistent"} <= set(re.findall(r"\w+", result))
     assert result.count("// why") == text.count("// why")
 
 
@@ -219,7 +221,7 @@ def test_imported_files_are_not_touched(wrong: Path) -> None:
     (wrong.parent / "lib").mkdir()
     imported = wrong.parent / "lib" / "lib.cell"
     imported.write_text("cell L { face { signal g() } }", "utf-8")
-    assert invoke(["fix", "app.cell"]) == 0
+    assert invoke(["fix", "app.cell"]) == 1  # the imported file's error remains
     assert imported.read_text("utf-8") == "cell L { face { signal g() } }"
     assert "on f(p: Int)" in wrong.read_text("utf-8")
 

@@ -47,6 +47,10 @@ from tests.compiler.prove.real_node import RealNode
 FAILS = object()
 """The result of a call that fails."""
 _LONGEST_LIST = 5  # whose items are compared
+_COMPILABLE = {
+    *("A446", "A456", "A467", "A481", "A482", "A499", "A502", "A503", "A506", "A512", "A514"),
+}
+"""Errors about code that compiles. The same can happen in code for which `check` cannot see it."""
 
 
 class Probe(NamedTuple):
@@ -112,7 +116,11 @@ def _accepted(declarations: str, probes: dict[str, Probe]):
             *(check(loaded.program, Manifest()) if loaded.program else ()),
         ]
         names = dict(enumerate(probes, first_line))
-        errors = {x.span.line: x.message for x in problems if x.severity is Severity.ERROR}
+        errors = {
+            x.span.line: x.message
+            for x in problems
+            if x.severity is Severity.ERROR and x.code not in _COMPILABLE
+        }
         if not errors:
             return loaded.program
         wrong = [x for x in errors if x not in names or not probes[names[x]].is_generated]

@@ -108,10 +108,8 @@ def test_a_relation(name):
         assert any(all(x in lemma for x in (".limit", ".spent", ".amount")) for lemma in lemmas)
 
 
-@pytest.mark.parametrize(
-    ("name", "unproved"), [("warehouse", ["a closed order holds no stock"]), ("leave", [])]
-)
-def test_the_rules_of_whole_services(name, unproved):
+@pytest.mark.parametrize("name", ["warehouse", "leave"])
+def test_the_rules_of_whole_services(name):
     path = ROOT / "bench" / "proofs" / name / "main.cell"
     findings = verdicts_on(load(path).program, load_manifest(path)[0])
-    assert [rule for rule, finding in findings.items() if finding.verdict != "proved"] == unproved
+    assert [rule for rule, finding in findings.items() if finding.verdict != "proved"] == []

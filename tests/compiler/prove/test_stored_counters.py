@@ -141,7 +141,10 @@ VARIANTS = {
     },
     "cascade": CASCADE,
     "cascade that leaves the counter": SLOT | CASCADE,
-    "policy": {"more": 'policy "own" for t in tickets { t.user == caller.user }'},
+    "policy": {
+        "more": """policy "own" for t in tickets { t.user == caller.user }
+            policy "all" [any_caller] for e in events { true }"""
+    },
     "upper bound": {"more": "on lose(id: Int) { tickets.delete(id) }"},
     "reset": {
         "more": """on reset(id: Int) {

@@ -142,7 +142,9 @@ def program_of(body, text):
     loaded = load_text(PROGRAM % body.replace("§", text))
     assert loaded.program is not None, loaded.diagnostics
     found = check(loaded.program, Manifest())
-    assert [one.message for one in found if one.severity is Severity.ERROR] == []
+    errors = [error for error in found if error.severity is Severity.ERROR]
+    # A515 is a condition that the types decide, which the prover must know too.
+    assert [error.message for error in errors if error.code != "A515"] == []
     return loaded.program
 
 

@@ -29,7 +29,7 @@ cell Shop {
         }
     }
     on chain(n: Int) -> Int {
-        let unused = 1
+        let _ = 1
         if n == 0 {
             return 0 // missed
         } else if n == 1 {

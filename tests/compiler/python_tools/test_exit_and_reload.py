@@ -74,8 +74,8 @@ cell type Order { day: Date, owner: String }
 cell Shop {
     memory {
         orders: Map<Int, Order> [persistent]
-        seats: Map<(Int, String), Int> [persistent]
-        names: List<String> [persistent]
+        seats: Map<(Int, String), Int> [public]
+        names: List<String> [public]
     }
     policy "own orders" for o in orders { o.owner == caller.user }
     on tax(cents: Int) -> Int [python("taxes:tax"), pure]
