@@ -12,7 +12,11 @@ from somac.reference.page import ROWS, SETTING
 from tests.compiler.prove.model_probes import Probe
 from tests.compiler.prove.real_node import CELL
 
-DECLARATIONS = SETTING.replace("Desk", CELL)
+# With a route, clients could call no probe.
+DECLARATIONS = (
+    SETTING.replace("Desk", CELL).replace('POST "/login", public, ', "")
+    + "    face { signal login(email: String) }"
+)
 
 _OUTSIDE = {
     Effect.NETWORK: "it needs a peer",

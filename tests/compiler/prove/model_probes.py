@@ -167,6 +167,8 @@ class _Comparison:
                 result = node.result(self._step.name, args)
             except SomaError:
                 result = FAILS
+            if self._writes and isinstance(result, dict) and result.get("_status", 200) >= 400:
+                result = FAILS  # The call was rolled back.
             shape = (*map(type, args), type(result))
             if not (self._probe.is_generated and shape in shapes):
                 shapes.add(shape)
