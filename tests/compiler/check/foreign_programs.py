@@ -48,7 +48,7 @@ cell Shop {
     }
 
     on quote(name: String, items: List<Item>, rates: Map, n: Int) {
-        let base = items |> sum_by("price")
+        let base = items |> sum_by("price")  print(base)
 {written}    }
 
     on pay(id: String) {

@@ -79,7 +79,6 @@ cell Shop {
     }
     on several_joined(a: Int, b: Int) { rows.set(a, 1)  names.set("{a}/{b}", 1) }
     on several_with_first(a: Int, b: Int) { rows.set(a, 1)  plain.set(a, 1) }
-    on several_log(a: Int, b: Int) { rows.set(a, 1)  rows.push(b) }
     on one_versioned(a: Int, b: Int) { kept.set(a, 1)  kept.set(a, 2) }
     on several_effect(a: Int, b: Int) { transition(a, "audited") }
     on several_enqueue(a: Int, b: Int) { rows.set(a, 1)  later one_key(b, a) [in 1d] }

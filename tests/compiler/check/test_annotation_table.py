@@ -34,8 +34,8 @@ def test_the_checker_has_a_rule_for_each_declared_annotation():
         ('cell A [prefix("/a")] { on f() { 1 } }', "write it like `prefix: "),
         ("cell A { on g() { 1 } on f() { later g() [retries 3] } }", "write `tries 5`"),
         ("cell A { workflow w(id: String) [kep(1d)] { step a: sleep 1s } }", "write `keep(30d)`"),
-        ("cell A { memory { s: Map<Int, Map> [uniqe(a)] } }", "write `unique("),
-        ("cell A { memory { s: Map<Int, Map> [index(a)] } }", "write `indexed("),
+        ("cell A { memory { s: Map<Int, Map> [uniqe(a)] } }", "write `unique`"),
+        ("cell A { memory { s: Map<Int, Map> [index(a)] } }", "write `indexed`"),
         ("cell type T { a: Int [unique] }", "belongs on a slot"),
     ],
 )

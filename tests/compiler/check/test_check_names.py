@@ -37,7 +37,6 @@ def body(text: str, more: str = "") -> list[str]:
         "let g = x => x + 1 g(2)",
         "let xs = list() xs = append(xs, 1) xs",
         "ys = append(ys, 1) ys",
-        "try { nothing(zz) }",
         "jobs.len + jobs.size()",
         'jobs.put("a", 1) jobs.keys |> len',
         "let jobs = map() jobs.title",
@@ -52,6 +51,10 @@ def body(text: str, more: str = "") -> list[str]:
 )
 def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
     assert [c for c in body(text, "on other(x: Int) { x }") if c[0] == "E"] == []
+
+
+def test_names_are_checked_inside_try() -> None:
+    assert body("try { nothing(zz) }", "") == ["E202", "E201"]
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,8 @@ def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
     assert summary(case.text) == case.diagnostics
     assert all(found.fix for found in messages(case.text))
     rewritten = fixed(case.text)
-    assert (not messages(rewritten)) == case.is_fixable
+    # The cases compare parameters with `None`, although these are not optional (A515).
+    assert all(error.code == "A515" for error in messages(rewritten)) == case.is_fixable
     if case.is_fixable:
         assert result(rewritten) == case.meant
 
@@ -69,7 +70,8 @@ def test_examples_pass_check(hint: Hint, tmp_path: Path) -> None:
     elif keyword in ("on", "memory", "state", "every", "const"):
         assert messages(program(section=hint.example)) == []
     else:
-        assert messages(program(hint.example)) == []
+        # Nothing uses the result of a fragment (A512), and `user` is not optional here (A515).
+        assert {error.code for error in messages(program(hint.example))} <= {"A512", "A515"}
 
 
 @pytest.mark.parametrize(

@@ -168,7 +168,7 @@ MISMATCHED = [
     "later note(s) [in 30]",
     "sleep(5)",
     'http_get("https://a.test", { timeout: 5 })',
-    "let at = if ok { now() } else { now() + 60 }  at > now_ms()",
+    '"{end - start} days left"',
 ]
 HABITS = [
     'on g() [GET "/g"] { return ({ error: "no" }, 404) } @ 1',
@@ -199,9 +199,13 @@ def test_code_that_cannot_do_what_it_says_gets_one_error(code, snippet):
     assert [(d.code, d.severity.name) for d in findings] == [(code, "ERROR")]
 
 
-@pytest.mark.parametrize("snippet", ['"max-age={7d}"', '"{end - start} days left"'])
-def test_a_duration_that_is_shown_without_a_unit_gets_advice(snippet):
-    findings = diagnostics(program(snippet))
+def test_seconds_that_are_compared_with_milliseconds_get_one_error():
+    snippet = "let at = if ok { now() } else { now() + 60 }  at > now_ms()"
+    assert [finding.code for finding in diagnostics(program(snippet))] == ["A450"]
+
+
+def test_a_duration_that_is_shown_without_a_unit_gets_advice():
+    findings = diagnostics(program('"max-age={7d}"'))
     assert [(d.code, d.severity.name) for d in findings] == [("A518", "WARNING")]
 
 

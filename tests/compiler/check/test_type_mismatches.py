@@ -12,7 +12,7 @@ from somac.manifest import Manifest
 def advised(body: str) -> list[tuple[str, str | None]]:
     program = load_text(
         "cell type User { age: Int, town: String }\n"
-        "cell A { memory { on_sale: Map<String, Bool> users: Map<String, User> }\n"
+        "cell A { memory { on_sale: Map<String, Bool> users: Map<String, User> [ephemeral] }\n"
         f"on f(name: String, n: Int, xs: List<Int>, any: Any) {{\n{body}\n}} }}",
     ).program
     assert program is not None
