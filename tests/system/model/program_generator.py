@@ -180,7 +180,7 @@ class Program:
 
     def _abort_source(self, condition):
         if self._returns_status:  # it is computed, since `check` rejects a known one after a write
-            return f'if !({condition}) {{ return response(to_int("422"), record) }}'
+            return f'if !({condition}) {{ return response(to_int("422") ?? 0, record) }}'
         return f"require {condition} else 422 record"
 
 

@@ -27,7 +27,7 @@ class Backfill(Feature):
     def steps(self, event, scheduled):
         return f"""{event("begin", n="n", v=int(scheduled), own_operations=False)}
             each {self.size} row in $.values {{
-            {f"sleep({self.sleep})" if self.sleep else ""}
+            {f"sleep({self.sleep}ms)" if self.sleep else ""}
             $.set(row.id, {{ ...row, count: row.count + 1 }})
             {event("item", n="n", k="row.id", v="row.count", operations=False)}
             }}

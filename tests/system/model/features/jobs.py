@@ -19,7 +19,7 @@ class Jobs(Feature):
         run = event("run", k="k", own_operations=False)
         if not self.outside:
             return f"on $_job(k: String) {{ {run} }}\non _$_delay() {{ {self.delay} }}"
-        return f"""on $_job(k: String) [outside] {{ sleep(20)\nk }}
+        return f"""on $_job(k: String) [outside] {{ sleep(20ms)\nk }}
             on $_job_done(k: String, result: String) {{ {run} }}
             on _$_delay() {{ {self.delay} }}"""
 
