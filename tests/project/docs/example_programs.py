@@ -44,6 +44,7 @@ def builtins_program(examples: list[BuiltinDoc]) -> str:
         rows = ROWS if USES_ROWS.search(entry.example) and not native else ""
         mark = " [native]" if native else ""
         handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")
-        shows.append(f'_show(example{number}()) print("{MARK}{entry.name}")')
+        passes_error = "?" if ")? " in entry.example else ""
+        shows.append(f'_show(example{number}(){passes_error}) print("{MARK}{entry.name}")')
     handlers.append("on _show(value: Any) { if value != () { print(to_json(value)) } }")
     return "\n".join([SETTING, *handlers, "on run() [effects] {", *shows, "}", "}"])

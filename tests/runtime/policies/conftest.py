@@ -13,6 +13,19 @@ def backend(request, tmp_path):
 
 
 @pytest.fixture
+def policy_faults_run(monkeypatch, tmp_path):
+    """Lets commands accept the errors of `ALSO_VERIFIED`, to show what such a program would do."""
+    from somac.check import check
+    from tests.runtime.policies.policy_findings import ALSO_VERIFIED
+
+    def tolerant_check(*arguments, **options):
+        return tuple(one for one in check(*arguments, **options) if one.code not in ALSO_VERIFIED)
+
+    monkeypatch.setattr("somac.check.check", tolerant_check)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+
+
+@pytest.fixture
 def straight_runs(monkeypatch):
     """The handler of each run in straight-line code, and whether its result needed no check."""
     from somart.core.txn.slots.snapshots import Snapshot

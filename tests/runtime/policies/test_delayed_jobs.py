@@ -41,13 +41,15 @@ test "the borrower leaves" {
         ("{ later _tell() [caller] }", True),
     ],
 )
-def test_check_warns_exactly_if_the_job_misses_the_row(
-    audience, job, misses, tmp_path, monkeypatch, capfd
+def test_check_fails_exactly_if_the_job_misses_the_row(
+    audience, job, misses, tmp_path, monkeypatch, capfd, request
 ):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "soma.toml").write_text('[package]\nname = "club"\n')
     (tmp_path / "main.cell").write_text(PROGRAM.replace("JOB", job).replace("AUDIENCE", audience))
-    assert run_command(["check", "main.cell"]) == run_command(["test", "main.cell"]) == 0
+    assert run_command(["check", "main.cell"]) == int(misses)
+    request.getfixturevalue("policy_faults_run")
+    assert run_command(["test", "main.cell"]) == 0
     output = "".join(capfd.readouterr())
     assert ("return the tent" in output) != misses
     assert ("finds no row of 'items'" in output) == misses

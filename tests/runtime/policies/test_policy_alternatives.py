@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from somac.check import check
+from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans_text
@@ -242,7 +243,8 @@ def test_an_enum_and_a_download_get_an_index_for_each_alternative(policy):
 @pytest.mark.parametrize("backend", ["node"], indirect=True)
 def test_a_bounded_handler_has_an_index_for_each_alternative(backend, policy):
     bodies = [query('p.tag == "t1"', NEWEST)]
-    assert not [x for x in check(loaded(policy, bodies, "[bounded]"), Manifest()) if x.is_error]
+    found = check(loaded(policy, bodies, "[bounded]"), Manifest())
+    assert not [one.message for one in found if one.severity is Severity.ERROR]
     assert indexes(policy, bodies, "[bounded]") == policy.count("||") + 2
 
     async def main():

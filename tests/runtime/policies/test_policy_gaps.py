@@ -10,7 +10,7 @@ from somac.explore import SearchBudget
 from tests.runtime.policies.policy_findings import findings, loaded
 from tests.support.policy_verdicts import policy_verdicts
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("policy_faults_run")]
 
 MANIFEST = """[package]
 name = "teams"

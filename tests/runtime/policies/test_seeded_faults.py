@@ -68,7 +68,7 @@ SUBJECTS = {
         'let id = Tickets.create(Orgs.create({ name: "A" }).id, { title: "Plan" }).id',
         "tickets[id]",
         {
-            policy("a ticket is"): 'policy "p" [public] for t in tickets'
+            policy("a ticket is"): 'policy "p" [read, write, public] for t in tickets'
             " { t.author == caller.user || t.assignee == caller.user }",
             r"tenant\(org\)": "tenant(org, custom_policies)",
         },
@@ -139,6 +139,7 @@ test "seeded faults" {
 """
 
 
+@pytest.mark.usefixtures("policy_faults_run")
 @pytest.mark.parametrize("name", SUBJECTS)
 def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name, tmp_path):
     subject = SUBJECTS[name]

@@ -365,10 +365,9 @@ def test_removing_a_repeated_check_is_no_violation(tmp_path, case):
 
 
 @pytest.fixture
-def verify(tmp_path, monkeypatch, capsys):
+def verify(tmp_path, monkeypatch, capsys, policy_faults_run):
     """Verifies the notes with more code, and returns the exit code and the JSON report."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(body, more=""):
