@@ -88,6 +88,8 @@ class _Condition:
         subject = self._model.find(column)
         if subject is None or (needs_bool and subject.type != "Bool"):
             raise _Untranslatable
+        if not (needs_bool or subject.column.nullable):  # `check` rejects a test that cannot vary
+            raise _Untranslatable
         return f"{self._row}.{subject.name}"
 
     def _comparison(self, test: sql.Comparison) -> str:

@@ -26,7 +26,7 @@ cell Orders {
     }
     on add_slowly(name: String) {
         let before = counts.get(name) ?? 0
-        sleep(1)
+        sleep(1ms)
         counts.set(name, before + 1)
         before + 1
     }

@@ -39,7 +39,7 @@ cell Prices {
     on put(item: String, price: Int) { prices.set(item, price) price }
     on level(item: String) { prices.get(item) ?? 0 }
     on raise(item: String) {
-        sleep(1)
+        sleep(1ms)
         prices.set(item, (prices.get(item) ?? 0) + 1)
         prices.get(item)
     }

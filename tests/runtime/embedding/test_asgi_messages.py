@@ -75,7 +75,7 @@ def test_the_program_starts_with_the_first_request_if_no_server_starts_it(
         sent.append(message)
 
     async def ask() -> None:
-        await application(scope("/add/n"), receive, send)
+        await application(scope("/add/n", method="POST"), receive, send)
 
     async def ask_many() -> None:
         await asyncio.gather(*(ask() for _ in range(10)))

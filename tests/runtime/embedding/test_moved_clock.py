@@ -29,7 +29,7 @@ cell Offers {
     on price(item: String) { offers.get(item) }
     on lines() { log.list }
     on time() { list(now(), now_ms(), today()) }
-    on soon(item: String) { sleep(1) log.append(item) }
+    on soon(item: String) { sleep(1ms) log.append(item) }
 
     every 20min { log.append("a {now_ms()}") }
     every 30min { log.append("b {now_ms()}") }

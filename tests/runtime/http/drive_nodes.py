@@ -27,8 +27,10 @@ cell Drive {
         banned: Map<String, Bool> [persistent, public]
         sizes: Map<String, Int> [persistent, public]
     }
-    policy "owner" for doc in docs { doc.owner == caller.user && !banned.has(caller.user) }
-    policy "reader" for line in lines { !banned.has(caller.user) }
+    policy "owner" [except_cascade] for doc in docs {
+        doc.owner == caller.user && !banned.has(caller.user)
+    }
+    policy "reader" [any_caller] for line in lines { !banned.has(caller.user) }
     on identify(token: String) -> Caller? [authenticate] { return { user: token } }
 
     on put(id: String, file: File, folder: Int?, req: Request)

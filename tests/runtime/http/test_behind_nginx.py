@@ -129,9 +129,9 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
 
 CLUB = """
 cell Club {
-    on page() { html("<!doctype html><title>Club</title>") }
-    on login(name: String) { sign_in(name, list("member")) }
-    on logout() { sign_out() }
+    on page() [public] { html("<!doctype html><title>Club</title>") }
+    on login(name: String) [public] { sign_in(name, list("member")) }
+    on logout() [public] { sign_out() }
     on me(req: Request) [user] { req.user }
     on ws(message: String) [user] { "heard {message}" }
 }

@@ -104,14 +104,15 @@ PROGRAM = """cell Drive {
     }
     on recorded() [GET "/record"] { (log.list + drafts.values) |> map(f => md5(f.content)) }
     on fetch(url: String, most: Int) [POST "/fetch"] {
-        let reply = http_request("GET", url, { as_file: true, max_bytes: most })
+        let reply = http_request("GET", url, { as_file: true, max_bytes: most, untrusted: false })
         if reply.status == 200 { files.set("fetched", reply.body) }
         reply.status
     }
     on checksum(file: File) -> String { md5(file.content) }
     on forward(url: String, file: File) [POST "/forward", max_body("9MiB")] {
-        http_request("PUT", "{url}/moved", { body: file })
-        http_request("PUT", url, { files: { f: [file, stored("empty"), file] }, form: { n: 1 } })
+        http_request("PUT", "{url}/moved", { body: file, untrusted: false })
+        let parts = { f: [file, stored("empty"), file] }
+        http_request("PUT", url, { files: parts, form: { n: 1 }, untrusted: false })
         return [files.has(slice(file.content, 0, 3).base64), map([file], f => checksum(f))]
     }
 }

@@ -38,7 +38,7 @@ PROGRAM = """cell Drive {
     }
     on ask(url: String) [GET "/ask", user] {
         let file = stored()
-        http_get(url)
+        http_request("GET", url, { untrusted: false })
         send_file(file)
     }
     on echo(file: File) [PUT "/echo", user, max_body("50MiB")] { send_file(file) }

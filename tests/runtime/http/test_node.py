@@ -29,9 +29,9 @@ def test_the_banner_omits_generated_handlers(tmp_path: Path) -> None:
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (source := tmp_path / "app.cell").write_text("""cell A {
         memory { m: Map<String, Int> [persistent] }
-        policy "open" for row in m { true }
+        policy "open" [any_caller] for row in m { true }
         migrate 1 { convert m(row: Int) { row + 1 } }
-        on ws(message: String) { message }
+        on ws(message: String) [public] { message }
     }""")
     command = (*SOMA, "serve", str(source))
     with node(tmp_path / "data", program=command) as running:
@@ -56,7 +56,7 @@ def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
-        assert list(map(said, running.lines[:8])) == [
+        assert list(map(said, running.lines[:9])) == [
             f"soma serve v{VERSION}",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "

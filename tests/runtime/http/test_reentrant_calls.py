@@ -68,7 +68,7 @@ class Caller(Cell):
 
     @handler("twice", "key")
     async def twice(self, key: Value) -> Value:
-        return await std.http_get(f"{self.url}/through/slow_bump/{key}")
+        return await std.http_post(f"{self.url}/through/slow_bump/{key}", {})
 
     @handler("forever", "depth")
     async def forever(self, depth: Value) -> Value:
@@ -83,7 +83,7 @@ class Outside(Cell):
 
     @handler("ask", "url")
     async def ask(self, url: Value) -> Value:
-        return ops.field(await std.http_get(f"{url}/slow_bump/k"), "result")
+        return ops.field(await std.http_post(f"{url}/slow_bump/k", {}), "result")
 
 
 Body = Callable[[App, str], Awaitable[None]]
@@ -154,7 +154,7 @@ def test_concurrent_updates_are_not_lost() -> None:
             for _ in range(5):
                 nursery.start_soon(app.invoke, "Caller", "through", ["slow_bump", "k"])
                 nursery.start_soon(app.invoke, "Outside", "ask", [url])
-                nursery.start_soon(std.http_get, f"{url}/slow_bump/k")
+                nursery.start_soon(std.http_post, f"{url}/slow_bump/k", {})
         with app.transaction():
             total = app.top_level[0].numbers.get("k")  # type: ignore[attr-defined]
         assert total >= 15
@@ -174,7 +174,7 @@ def test_unknown_call_ids_are_ignored() -> None:
     async def body(app: App, url: str) -> None:
         stream = await trio.open_tcp_stream("127.0.0.1", int(url.rpartition(":")[2]))
         async with stream:
-            head = "GET /bump/k HTTP/1.1\r\nHost: a\r\nSoma-Call: {}\r\n\r\n"
+            head = "POST /bump/k HTTP/1.1\r\nHost: a\r\nSoma-Call: {}\r\n\r\n"
             await stream.send_all(head.format("0123456789abcdef, \xff").encode("latin-1"))
             assert (await stream.receive_some(4096)).endswith(b'{"result": 1}')
             await stream.send_all(head.format(",".join("a" * 33)).encode())

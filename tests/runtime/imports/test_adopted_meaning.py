@@ -46,7 +46,7 @@ IN_ORDER = (
 ADD = """on add() {
         let row: Posts = { ..._defaults_of_posts(), code: "US" }
         posts.set(row.id, row)
-        "{row.number} {row.price} {row.made != ()} {row.token != ()}"
+        "{row.number ?? 0} {row.price ?? 0} {row.made != ()} {row.token != ()}"
     }
     memory {"""
 RELEASED = """cell type Old { code: String [max_length(3)], body: Int? }

@@ -16,12 +16,14 @@ pytestmark = pytest.mark.slow
 
 SHOP = """cell type Item { id: Int, owner: String, unit_price: Decimal [wire("unitPrice")] }
 cell type Brief { id: Int }
-cell Shop {
+cell Shop [public] {
     memory {
         items: Map<Int, Item> [persistent]
         flags: Map<String, Int> [persistent, public]
     }
-    policy "shared" [public] for item in items { item.owner == "all" || flags.has("open") }
+    policy "shared" [public, any_caller] for item in items {
+        item.owner == "all" || flags.has("open")
+    }
     on fill(size: Int) [POST "/fill"] {
         flags.set("open", 1)
         each 500 n in range(0, size) {
@@ -36,7 +38,7 @@ cell Shop {
     }
     on abort(by: Decimal) [POST "/abort"] { cancel reprice(by) }
     on status() [GET "/status"] { job_status("reprice") }
-    on reprice(by: Decimal) {
+    on reprice(by: Decimal) [per_user] {
         flags.set("starts", (flags["starts"] ?? 0) + 1)
         each 100 item in items.values {
             require flags["fail"] != item.id else "blocked"

@@ -21,18 +21,18 @@ cell type Org { owner: String }
 cell type Member { org: Int, email: String }
 cell type Note { org: Int, title: String, price: Int }
 cell type Reply { note: Int, next: Int? }
-cell Shop {
+cell Shop [public] {
     memory {
         replies: Map<Int, Reply> [
-            persistent, references(note -> notes, cascade), references(next -> replies, cascade)
+            public, references(note -> notes, cascade), references(next -> replies, cascade)
         ]
         notes: Map<Int, Note> [persistent, references(org -> orgs, cascade), unique(title)]
-        members: Map<(Int, String), Member> [persistent, references(org -> orgs, cascade)]
-        invitations: Map<Int, Member> [persistent, ttl(7d)]
-        orgs: Map<Int, Org> [persistent]
-        visits: Map<Int, Int> [persistent]
+        members: Map<(Int, String), Member> [public, references(org -> orgs, cascade)]
+        invitations: Map<Int, Member> [public, ttl(7d)]
+        orgs: Map<Int, Org> [public]
+        visits: Map<Int, Int> [public]
     }
-    policy "notes are open" [public] for note in notes { true }
+    policy "notes are open" [public, any_caller, except_cascade] for note in notes { true }
     state review [rows(notes)] { initial: draft  draft -> approved }
     rule "the owner is a member" [enforced] for (id, o) in orgs { members.has((id, o.owner)) }
 
@@ -324,7 +324,7 @@ cell Shop [user] {
     memory {
         orgs: Map<Int, String> [persistent]
         tokens: Map<(Int, String), String> [persistent, encrypted, tenant(_key[0])]
-        accounts: Map<Int, Account> [persistent, no_tenant, references(org -> orgs)]
+        accounts: Map<Int, Account> [public, no_tenant, references(org -> orgs)]
     }
     tenant org in orgs { orgs[org] == caller.user }
     policy "only the system" [write] for owner in orgs { false }
@@ -359,12 +359,12 @@ def test_a_declared_tenant_enters_new_data_with_its_secrets_and_ids(tmp_path, mo
 LINKED = """
 cell type Order { is_approved: Bool = false }
 cell type Stint { order: Int? }
-cell Shop {
+cell Shop [public] {
     memory {
         orders: Map<Int, Order> [persistent]
         stints: Map<Int, Stint> [persistent, public, references(order -> orders, set_null)]
     }
-    policy "orders are open" [public] for order in orders { true }
+    policy "orders are open" [public, any_caller] for order in orders { true }
     workflow buy(id: Int) [rows(orders)] {
         step deciding: until orders[id]?.is_approved == true [timeout 7d]
     }

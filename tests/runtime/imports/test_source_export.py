@@ -62,7 +62,7 @@ delete from {customers} where id = 3; update {customers} set last_order = 1 wher
 ROUTES = """
     memory { visits: Map<Int, Int> [persistent] }
     on place() [POST "/orders", public] {
-        let order: Orders = { id: next_id(), ..._defaults_of_orders(), customer: 2, total: 5 }
+        let order: Orders = { ..._defaults_of_orders(), NEW_ID customer: 2, total: 5 }
         orders.set(order.id, order)
         visits.set(1, 1)
         order
@@ -77,10 +77,11 @@ def query(database, statement):
         return connection.execute(statement).fetchall()
 
 
-def changed_through_routes(project, backup):
+def changed_through_routes(project, backup, has_default_id):
     """Back up the data after some requests. Return an added order, and one that was deleted."""
     main = project / "main.cell"
-    main.write_text(main.read_text().replace("    on home()", ROUTES))
+    routes = ROUTES.replace("NEW_ID", "" if has_default_id else "id: next_id(),")
+    main.write_text(main.read_text().replace("    on home()", routes))
     options = ["-p", str(free_port()), "--data", str(project / ".soma_data")]
     with ServedNode(project.parent, "node", "", *options, program=main) as node:
         added, deleted = (node.wait_ready().request("POST", "/orders")[1] for _ in range(2))
@@ -100,7 +101,8 @@ def test_the_original_inserts_work_after_an_export(system, request, tmp_path, ca
     execute(source, schema + rows + ROWS.format(customers=customers))
     create_project(source, project := tmp_path / "app", capsys)
     assert run_command(["import", str(project), source, *ZONE]) == 0, capsys.readouterr()
-    added, deleted = changed_through_routes(project, backup := tmp_path / "backup")
+    backup = tmp_path / "backup"
+    added, deleted = changed_through_routes(project, backup, system == "postgres")
     export = ["export", str(backup), *ZONE, "--source-tables", str(project / "source-tables.toml")]
     capsys.readouterr()
 

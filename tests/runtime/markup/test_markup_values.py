@@ -167,7 +167,7 @@ FINE = [
     'on f(name: String) { let safe = escape_html(name) html("<p>{safe}</p>") }',
     'on f(name: String) { let part = markup("<p>{name}</p>") html(404, part) }',
     'on f(name: String) { let word = if name == "x" { "a" } else { "b" } html("<p>{word}</p>") }',
-    'on f() { html(trusted_html(s.get("page"))) }',
+    'on f() { html(trusted_html(s["page"] ?? "")) }',
     'on f(html: String) { html("<p>fixed</p>") }',
     'on f(id: String) { let to = valid_transitions(id) |> join(" ") html("<p>{to}</p>") }',
     'on f() { let all = s.values |> map(n => markup("<p>{n}</p>")) |> join("") html(all) }',
@@ -176,12 +176,12 @@ FINE = [
 
 @pytest.mark.parametrize("handler", ADVISED)
 def test_data_in_html_get_a_warning(handler: str) -> None:
-    assert codes(f"cell A {{ memory {{ s: Map<String, String> }} {handler} }}") == ["A320"]
+    assert codes(f"cell A {{ memory {{ s: Map<String, String> [ephemeral] }} {handler} }}") == ["A320"]
 
 
 @pytest.mark.parametrize("handler", FINE)
 def test_html_without_interpolation_gets_no_warning(handler: str) -> None:
-    assert codes(f"cell A {{ memory {{ s: Map<String, String> }} {handler} }}") == []
+    assert codes(f"cell A {{ memory {{ s: Map<String, String> [ephemeral] }} {handler} }}") == []
 
 
 def test_handlers_and_variables_shadow_the_markup_builtin() -> None:

@@ -164,7 +164,7 @@ def test_rows_from_a_rollback_are_filled_once(project, capsys):
 def test_a_row_that_was_edited_during_a_rollback_is_reported(project, capsys):
     previous = project.spec()
     fields = {"{ name: String": "{ name: String, token: String?, label: String?, n: Int?, at: Int?"}
-    values = "token: sha256(uuid()), label: row.name, n: next_id(), at: now_ms() + 9"
+    values = "token: sha256(uuid()), label: row.name, n: next_id(), at: now_ms() + 9ms"
     backfill(project, fields, "orgs", f"orgs.set(key, {{ ...row, {values} }})")
     before = tokens(project)
     with project.started(spec=previous) as call:

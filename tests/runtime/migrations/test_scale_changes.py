@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 def program(*levels):
     return "\n".join(
-        f"""cell {name} {{
+        f"""cell {name} {"" if level else "[local]"} {{
             memory {{ rows: Map<String, Int> [persistent] }}
             {level and f"scale {{ replicas: 3, consistency: {level} }}"}
             on add_{name}(key: String) {{ rows.set(key, 1)  rows.len }}

@@ -31,7 +31,7 @@ MACHINES = """
         }
         step shipping: ship(id, note) [in 1ms]
     }
-    on ship(id: Int, note: String) { notes.append("{id} {note} sees {orders.len}") }
+    on ship(id: Int, note: String) [per_user] { notes.append("{id} {note} sees {orders.len}") }
     on order(id: Int, user: String, is_paid: Bool) [POST "/orders"] {
         orders.set(id, { user, is_ready: false })
         if is_paid { transition(id, "paid")  transition(id, "settled") }

@@ -79,7 +79,7 @@ cell Shop [user] {
         let note = notes[id] ?? fail(404, "no note")
         notes.set(id, { ..._draft(id, false, req), owner: note.owner, size: note.size + 1 })
     }
-    on flag(id: Int, rare: Bool) [POST "/flag"] {
+    on flag(id: Int, rare: Bool) [POST "/flag", per_user] {
         let is_open = get_status(id, "review") == "open"
         if is_open { transition(id, "flagged") } else { transition(id, "open") }
     }

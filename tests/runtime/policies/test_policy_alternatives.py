@@ -25,7 +25,7 @@ cell A {
         posts: Map<Int, Post> [persistent]
         follows: Map<(String, String), Bool> [persistent, public]
     }
-    policy "p" for p in posts { POLICY }
+    policy "p" [any_caller] for p in posts { POLICY }
     on fill(rows: List<Post>, pairs: List<List<String>>) {
         for p in rows { posts.set(p.id, p) }
         for pair in pairs { follows.set((pair[0], pair[1]), true) }

@@ -1,4 +1,4 @@
-"""A slot that PostgreSQL would keep anyway still needs `[persistent]` on a single node."""
+"""A slot with stored rows cannot become `ephemeral`."""
 
 import pytest
 
@@ -17,5 +17,5 @@ def test_stored_rows_prevent_the_start(tmp_path, monkeypatch, capsys, other):
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n')
     assert run("[persistent]", "run", "a.cell", "f")[0] == 0
     for command in (("run", "a.cell", "f"), ("migrate", ".soma_data", "a.cell")):
-        code, output = run("", *command)
+        code, output = run("[ephemeral]", *command)
         assert (code, "would no longer be stored" in output) == (1, True)

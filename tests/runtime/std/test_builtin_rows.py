@@ -71,6 +71,7 @@ ARGUMENTS = {
         "contains index_of push": NUMBERS + ", 17",
         "list": f"reverse({NUMBERS}), 9",
         "lowercase uppercase trim escape_html str_len normalize": '" A<b "',
+        "trusted_html external_url": '"/a?b"',
         "word_count": '" A<b " ; ["a b"]',
         "collation_key": '" A<b "',
         "text_search": ROWS + ', "6", "b"',

@@ -34,8 +34,8 @@ cell A {
         let ticket = { ...(tickets[id] ?? fail(404, "none")), ...change }
         ticket
     }
-    on status(status: Status = Done) -> Status [GET "/status"] { status }
-    on half(price: Decimal = 3) -> Decimal [GET "/half"] { price / 2 }
+    on status(status: Status = Done) -> Status [GET "/status", public] { status }
+    on half(price: Decimal = 3) -> Decimal [GET "/half", public] { price / 2 }
     on me(req: Request) [GET "/me", role(agent)] { { user: req.user } }
     on shape(error: Map) [error_handler] { { detail: error.message } }
 }

@@ -100,7 +100,7 @@ OTHERS = [
 ]
 
 
-def lowered(before, after='seen.set(id, "{x}")'):
+def lowered(before, after="seen.set(id, to_string(x))"):
     """Return the stored types at the step, and the diagnostics about types and workflows."""
     loaded = load_text(PROGRAM.format(before, after))
     assert loaded.diagnostics == ()

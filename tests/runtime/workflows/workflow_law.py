@@ -155,7 +155,9 @@ def _ordered(calls):
 @cache
 def _checked_workflow(number):
     workflow = RandomWorkflow(number, size=3)
-    assert (errors := errors_of(workflow.source())) == [], (errors, workflow.source())
+    # `check` rejects a variable that outlives a rollback. The reading models just that.
+    errors = [error for error in errors_of(workflow.source()) if error.code != "A487"]
+    assert errors == [], (errors, workflow.source())
     return workflow
 
 

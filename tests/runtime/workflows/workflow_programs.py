@@ -48,7 +48,7 @@ cell Shop {{
     on shifted(run: Int, name: String, n: Int) -> Int [outside] {{ act(run, name, n - 100) }}
     on reserve(run: Int, name: String, n: Int) -> Int {{
         note(run, name)
-        if n % 7 == 0 {{ return response(409, "no") }}
+        if n % 7 == 0 {{ return response(409 + n % 7, "no") }}
         require n % 7 != 1 else 409 "no"
         if n % 7 == 2 {{ seats.set(run, {{ room: 0 }}) }}
         n
@@ -67,7 +67,7 @@ cell Shop {{
     }}
     on stop(id: Int, run: Int, at: String) {{ if mark(id, run, at) {{ cancel flow(id) }} }}
     on report(ids: List<List<Int>>) {{
-        map(ids, x => [get_status(x[0] ?? 0), notes[x[1] ?? 0], versions[x[1] ?? 0]])
+        map(ids, x => [get_status(x[0]), notes[x[1]], versions[x[1]]])
     }}
 }}"""
 """`run` tells apart the runs with one id. `stamp` records which version enters a changed step."""
