@@ -188,15 +188,15 @@ class BodyContext:
         wanted: Type,
         label: str,
         converts: bool = True,
-        is_generic: bool = False,
+        keeps_type: bool = False,
     ) -> bool:
         """Report unless the value of `node` fits `wanted`, and return whether it does.
 
         The value is converted here, unless its receiver does that and `converts` is false. With
-        `is_generic`, the `Any` in `wanted` is a type parameter, which loses nothing.
+        `keeps_type`, the `Any` in `wanted` is a type parameter or a request, which loses nothing.
         """
         self.facts.expected[id(node)] = wanted
-        if not is_generic:
+        if not keeps_type:
             self.check_kept_types(node, wanted)
         how = Conversion(Action.CHECK, wanted, label)
         results = [] if wanted.dynamic else list(self.results(node))

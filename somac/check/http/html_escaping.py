@@ -34,8 +34,6 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         pages: list[n.Expr] = []
         for node in calls(context.resolution.nodes(body)):
-            if node.name not in ("markup", "html", "response"):
-                continue
             if not (node.args and context.resolution.builtin(body, node)):
                 continue
             if node.name == "html":

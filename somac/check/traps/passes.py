@@ -83,10 +83,13 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     """Omit the type errors of each body that calls a builtin in place of a handler.
 
     They describe the builtin's parameters and result, and would hide the error about the call.
-    Also omit the findings on units from each line with another error, such as that of `t + 2hours`.
+    Also omit the findings on units from each line with another error, such as that of `t + 2hours`,
+    and those on hidden rows while a name is undefined, which may be the one that admits the caller.
     """
     errors = {_line(d) for d in diagnostics if d.severity is Severity.ERROR and d.code != "A516"}
     diagnostics = [d for d in diagnostics if d.code != "A516" or _line(d) not in errors]
+    if any(d.code == "E201" for d in diagnostics):
+        diagnostics = [d for d in diagnostics if d.code != "W129"]
     if not context.types.mismatches:
         return diagnostics
     consequences = {

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS, has_trait
 from ...frontend.declarations.migrations import result_label
+from ...frontend.program import REQUEST
 from ...resolve.access.audiences import options_of
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.code.bodies import Body
@@ -146,7 +147,8 @@ def _check_arguments(
             continue  # these are the callee's, and the pass without variables checks the rest
         label = f"parameter '{param.name}' of '{handler.name}'"
         is_generic = bool(handler.type_params) and id(callee.root) not in context.signatures.sending
-        fits = fits and context.expect(argument, wanted, label, converts, is_generic)
+        keeps_type = is_generic or param.type.name == REQUEST
+        fits = fits and context.expect(argument, wanted, label, converts, keeps_type)
 
 
 def record(context: BodyContext, node: n.Record) -> Type:

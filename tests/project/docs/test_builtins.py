@@ -20,6 +20,7 @@ from tests.support.paths import ROOT
 PAGE = ROOT / "docs" / "reference" / "builtins.md"
 SERVED = """
 cell Doubles [public] {
+    face { signal double(n: Int) }
     on double(n: Int) { n * 2 }
     on ws(message: String) { message }
 }

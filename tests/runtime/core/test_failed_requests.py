@@ -120,14 +120,18 @@ def test_a_batch_with_an_untested_failure_is_rolled_back():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("use", "is_violated"), [("status == 200", True), ("status", False), ("url", False)])
-def test_the_explorer_fails_the_same_attempts(soma_on, use, is_violated):
+@pytest.mark.parametrize(("field", "is_violated"), [("status", True), ("url", False)])
+def test_the_explorer_fails_the_same_attempts(soma_on, field, is_violated):
     text = f"""cell Shop {{
         memory {{ seen: Map<Int, Bool> [persistent] }}
         rule "only responses" for is_lost in seen {{ !is_lost }}
         on _send() {{ {SEND} }}
         on begin() [POST "/begin"] {{ later pay() [tries 1] }}
-        on pay() [outside] {{ let reply = _send()  print(reply.{use})  reply.url == () }}
+        on pay() [outside] {{
+            let reply = _send()
+            if reply.{field} == 200 {{ print("paid") }}
+            reply.url == ()
+        }}
         on pay_done(is_lost: Bool) {{ seen.set(1, is_lost) }}
         on pay_failed(error: Map) {{ () }}
     }}"""

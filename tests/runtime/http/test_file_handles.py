@@ -103,13 +103,13 @@ PROGRAM = """cell Drive {
         drafts.set("a", stored("a"))
     }
     on recorded() [GET "/record"] { (log.list + drafts.values) |> map(f => md5(f.content)) }
-    on fetch(url: String, most: Int) [POST "/fetch"] {
+    on fetch(url: String, most: Int) [POST "/fetch", effects] {
         let reply = http_request("GET", url, { as_file: true, max_bytes: most, untrusted: false })
         if reply.status == 200 { files.set("fetched", reply.body) }
         reply.status
     }
     on checksum(file: File) -> String { md5(file.content) }
-    on forward(url: String, file: File) [POST "/forward", max_body("9MiB")] {
+    on forward(url: String, file: File) [POST "/forward", max_body("9MiB"), effects] {
         http_request("PUT", "{url}/moved", { body: file, untrusted: false })
         let parts = { f: [file, stored("empty"), file] }
         http_request("PUT", url, { files: parts, form: { n: 1 }, untrusted: false })

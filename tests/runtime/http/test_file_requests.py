@@ -163,7 +163,7 @@ cell Drive {
         docs: Map<String, Doc> [persistent]
         tags: Map<String, Int> [persistent, public]
     }
-    policy "no ink" [public] for doc in docs { magic(doc.file) != "in" }
+    policy "no ink" [public, any_caller] for doc in docs { magic(doc.file) != "in" }
     rule "no ox" [enforced] for doc in docs { magic(doc.file) != "ox" }
     on magic(file: File) -> String { slice(file.content, 0, 2).text }
     on put(file: File) [PUT "/file", public, max_body(9)] {

@@ -1,10 +1,9 @@
 """A streamed file has the same value as one in memory, or its use fails."""
 
-import re
-
 import pytest
 
 from somac.cli import run_command
+from tests.support.programs import without_checker
 
 SAME = [
     "f",
@@ -105,6 +104,7 @@ def test_any_other_use_of_its_content_fails(check):
     """`soma check` rejects these uses unless the file is in a value of type `Any`."""
     errors = (f"to_string({get(f'/use{at}/s')}.body)" for at in range(len(FAILING)))
     tried = [f"(try {{ {expression} }}).error" for expression in FAILING]
-    # It rejects sorting by a literal name even there.
-    tried = [re.sub(r'(sort_by\(.*)"content"', r'\1lowercase("Content")', use) for use in tried]
-    check(tried, [f'assert contains({error}, "read `file.content`")' for error in errors], "Any")
+    with without_checker():  # it follows `sort_by` even there
+        check(
+            tried, [f'assert contains({error}, "read `file.content`")' for error in errors], "Any"
+        )

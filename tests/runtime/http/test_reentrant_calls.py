@@ -72,7 +72,7 @@ class Caller(Cell):
 
     @handler("forever", "depth")
     async def forever(self, depth: Value) -> Value:
-        got = await std.http_get(f"{self.url}/forever/{depth + 1}")
+        got = await std.http_post(f"{self.url}/forever/{depth + 1}", {})
         return depth if type(got) is dict and "error" in got else ops.field(got, "result")
 
 

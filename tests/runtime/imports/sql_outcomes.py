@@ -87,7 +87,7 @@ HANDLERS = """
 LOOKUP = """
     on count_{name}_{column}(text: String) [scan] {{
         let wanted = from_json(text, Patch<{record}>).{column}
-        {name}.values |> count(row => row.{column} != () && {test})
+        {name}.values |> count(row => to_json(row.{column}) != "null" && {test})
     }}"""
 
 

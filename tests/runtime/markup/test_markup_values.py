@@ -176,7 +176,9 @@ FINE = [
 
 @pytest.mark.parametrize("handler", ADVISED)
 def test_data_in_html_get_a_warning(handler: str) -> None:
-    assert codes(f"cell A {{ memory {{ s: Map<String, String> [ephemeral] }} {handler} }}") == ["A320"]
+    assert codes(f"cell A {{ memory {{ s: Map<String, String> [ephemeral] }} {handler} }}") == [
+        "A320"
+    ]
 
 
 @pytest.mark.parametrize("handler", FINE)

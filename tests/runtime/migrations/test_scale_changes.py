@@ -68,6 +68,8 @@ def test_one_verdict(tmp_path, capsys, old, members):
         words = [str(tmp_path / name) for name in (source, "new.cell")]
         run_command(["migrate", "--check", "--json", *words])
         found = json.loads(capsys.readouterr().out)["findings"]
+        # The data does not record a slot's properties.
+        found = [one for one in found if "[local] is new" not in one["text"]]
         return {f"{one['text']}: {one['hint']}": one["weight"] for one in found}
 
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')

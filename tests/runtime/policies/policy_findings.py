@@ -22,7 +22,7 @@ def loaded(path: Path) -> tuple[Program, Manifest]:
     assert unit is not None
     found = check(unit.program, unit.manifest)
     errors = (one for one in found if one.severity is Severity.ERROR)
-    assert not [error.message for error in errors if error.code not in ALSO_VERIFIED]
+    assert not (messages := [x.message for x in errors if x.code not in ALSO_VERIFIED]), messages
     return unit.program, unit.manifest
 
 

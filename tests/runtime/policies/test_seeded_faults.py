@@ -118,7 +118,7 @@ def test_the_program_has_no_warning_and_is_proved(name, capsys):
 
 
 CARELESS = """
-cell Seeded {
+cell Seeded [local] {
     on order(id: Int) [POST "/seeded", user] { later report(id) [unique "report"] }
     on report(id: Int) { ROW }
     on outcome() [GET "/seeded", user] { "{job_status("report")}" }

@@ -238,7 +238,7 @@ def test_eventual_memory_is_written_only_by_eval(tmp_path):
     source = """cell Desk {
         memory { stock: Map<String, Int> [persistent] }
         scale { replicas: 3, consistency: eventual }
-        on size() [GET "/size"] { stock.len }
+        on size() [GET "/size", public] { stock.len }
     }"""
     with Helpdesk(tmp_path, source).running() as desk:
         soma_output("eval", *desk.address, "--write", 'stock.set("ink", 1)')

@@ -46,8 +46,14 @@ def test_require_demands_both_sides_of_a_conjunction(soma):
 
 
 def test_the_handlers_of_an_imported_cell_are_not_served(soma, tmp_path):
-    (tmp_path / "vault.cell").write_text('cell Vault { on secret() { "tulip" } }')
-    source = "use vault\ncell Site { on matches(guess: String) { Vault.secret() == guess } }"
+    (tmp_path / "vault.cell").write_text(
+        'cell Vault { face { signal secret() }  on secret() { "tulip" } }'
+    )
+    source = """use vault
+        cell Site {
+            face { signal matches(guess: String) }
+            on matches(guess: String) { Vault.secret() == guess }
+        }"""
     paths = json.loads(soma(source, "openapi").check().out)["paths"]
     assert any("matches" in path for path in paths)
     assert not any("secret" in path for path in paths)

@@ -18,10 +18,10 @@ class Jobs(Feature):
     def declarations(self, event):
         run = event("run", k="k", own_operations=False)
         if not self.outside:
-            return f"on $_job(k: String) {{ {run} }}\non _$_delay() {{ {self.delay} }}"
+            return f"on $_job(k: String) {{ {run} }}\non _$_delay() {{ {self.delay}ms }}"
         return f"""on $_job(k: String) [outside] {{ sleep(20ms)\nk }}
             on $_job_done(k: String, result: String) {{ {run} }}
-            on _$_delay() {{ {self.delay} }}"""
+            on _$_delay() {{ {self.delay}ms }}"""
 
     @operation("later $_job(k)\n()", writes=True)
     def enqueue(self, call):

@@ -33,7 +33,7 @@ class LocalCounters(Feature):
 
 
 class UnscaledCell(Feature):
-    """A cell without `scale` that enqueues jobs. Each runs once, on the node that enqueued it."""
+    """A `local` cell that enqueues jobs. Each runs once, on the node that enqueued it."""
 
     local = True
     background = True
@@ -41,15 +41,14 @@ class UnscaledCell(Feature):
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
         self.inspected_tables = [(f"{name}_sent", "")]
-        self.properties = "persistent, local" if backend.on_postgres else "persistent"
         self.orders = []
         """The time of each order."""
 
     def other_cells(self):
-        return """cell Mailer$ {
+        return """cell Mailer$ [local] {
             memory {
-            $_orders: Map<String, Int> [PROPERTIES]
-            $_sent: Map<String, Int> [PROPERTIES]
+            $_orders: Map<String, Int> [persistent]
+            $_sent: Map<String, Int> [persistent]
             }
             on $_order() {
             $_orders.set("all", $_ordered() + 1)
@@ -58,7 +57,7 @@ class UnscaledCell(Feature):
             }
             on $_ordered() { $_orders.get("all") ?? 0 }
             on $_send() { $_sent.set("all", ($_sent.get("all") ?? 0) + 1) }
-            }""".replace("PROPERTIES", self.properties)
+            }"""
 
     @operation("$_order()", writes=True)
     def order(self, call):

@@ -21,6 +21,7 @@ CONSTRUCTS = {}
 DRAWN_IDS = "tickets"
 """The slot whose keys come from `next_id()`, which may skip numbers."""
 PROTECTED_SLOTS = {"items", "teams", "seats", "chores"}
+OWNERS = "row.owner == caller.user"
 REQUEST = {"req": "Request"}
 EXISTING = '(items[$key] ?? fail(404, "no such item"))'
 
@@ -53,9 +54,11 @@ def _open_other_slots(program):
             cell.slots[name][1].append("public")
 
 
-def _per_user(program, *others):
+def _per_user(program, *others, has_each=False):
     """Return the annotations of a handler whose writes depend on the items that it sees."""
-    return [*others, "per_user"] if program.hides_items else list(others)
+    # An `each` over private rows is plainly meant for the caller's own.
+    is_plain = program.item_readers == "true" or (has_each and program.item_readers == OWNERS)
+    return list(others) if is_plain else [*others, "per_user"]
 
 
 def _audience(program, rng):
@@ -240,13 +243,12 @@ def drawn_ids(program, rng):
 
 @construct()
 def policies(program, rng):
-    readers = rng.choice(
-        ["true", "row.owner == caller.user", 'row.edits > 0 || row.owner == "ann"']
-    )
-    program.hides_items = readers != "true"
+    readers = rng.choice(["true", OWNERS, 'row.edits > 0 || row.owner == "ann"'])
+    program.item_readers = readers
     for route in program.routes:
         if route.name == "toggle":
-            route.access = ", ".join(_per_user(program, route.access))
+            has_each = "each 2" in route.body
+            route.access = ", ".join(_per_user(program, route.access, has_each=has_each))
     program.add_section(f"""policy "readers" [read] for row in items {{ {readers} }}
         policy "owners write" [write] for row in items {{ row.owner == caller.user }}""")
 
@@ -612,7 +614,8 @@ def batched_jobs(program, rng):
     program.add_slot("sweeps", "Map<Int, Bool>")
     program.declarations.append(f"cell type Swept {{ value: {value}, row: Item }}")
     program.add_slot("swept", "List<Swept>")
-    program.add_section(f"""on sweep(value: {value}) {_options(_per_user(program))} {{
+    options = _options(_per_user(program, has_each=True))
+    program.add_section(f"""on sweep(value: {value}) {options} {{
         each 1 row in items.values {{ swept.append({{ value, row }}) }}
         sweeps.delete(1)
         }}""")

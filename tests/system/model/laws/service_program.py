@@ -104,8 +104,8 @@ class ServiceProgram:
         self.main_cell = ""
         """The cell with the option `main`, if any."""
         self.qualifies_slots = False
-        self.hides_items = False
-        """Whether a policy keeps some rows of `items` from some callers."""
+        self.item_readers = "true"
+        """The condition of the policy for reading `items`."""
         self.excluded_laws = set()
         """The laws that do not hold for the variant of a construct that it has drawn."""
         self.samples = {
