@@ -28,6 +28,9 @@ REMOVED = (
     r"diagnostic (A301|A303|A305|A345|A347|A348|A351|A360)",
     # States and jobs are always durable.
     r"diagnostic (A312|A332)",
+    # Code in `try` is checked like any other, and `soma fix` fails while errors remain.
+    r"diagnostic A313",
+    r"exit 0 soma fix bad\.cell",
     # Former names of modules, and what only the generated code of earlier releases used.
     r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
     r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",

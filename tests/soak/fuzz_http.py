@@ -30,7 +30,7 @@ class Target(Cell):
 
     soma_name = "Target"
 
-    @handler("echo", "v")
+    @handler("echo", "v", changes=False)
     def echo(self, v: Value) -> Value:
         return v
 

@@ -18,6 +18,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -222,7 +223,7 @@ def audit_ledger(server: Server, restored: bool = False) -> dict[str, str]:
 
 def audit_ledger_and_indexes(server: Server) -> dict[str, str]:
     states = audit_ledger(server, restored=True)
-    mismatches = probe_mismatches(server.call, random.Random(len(states)))
+    mismatches = probe_mismatches(partial(server.call, method="POST"), random.Random(len(states)))
     assert not mismatches, mismatches[0]
     return states
 
@@ -238,7 +239,7 @@ def restore_with_probes(source: Path, folder: Path) -> list[str]:
     address, with_bus = f"127.0.0.1:{port}", [*command, "--cluster-secret-file", str(secret)]
     server = Server(with_bus, folder, folder / "original", port)
     try:
-        fill_probes(server.call)
+        fill_probes(partial(server.call, method="POST"))
         restore_backup(address, folder, folder / "data", secret)
     finally:
         server.kill()

@@ -38,9 +38,10 @@ PROBE_SECONDS, GROWTH_MIB = 5, 100
 
 async def send(port, target):
     """Return the status, or 0 for a 503 without Retry-After, and the times of start and end."""
+    method = "POST" if target.startswith("/work") else "GET"
     began = monotonic()
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    writer.write(f"GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+    writer.write(f"{method} {target} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
     head = await reader.readuntil(b"\r\n\r\n")
     writer.close()
     status = int(head[9:12])

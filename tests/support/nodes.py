@@ -86,6 +86,12 @@ class Node(Process):
         assert response.status == 200, (path, response.status, response.body)
         return response.body
 
+    def post(self, path):
+        """Return the body of a POST that must succeed."""
+        response = self.request("POST", path)
+        assert response.status == 200, (path, response.status, response.body)
+        return response.body
+
     def status(self):
         return self.get("/__soma/cluster")
 

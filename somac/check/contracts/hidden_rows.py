@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import filterfalse
 
 from somart.core.model.workflow_spec import is_generated
 
@@ -89,15 +90,23 @@ def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the rows that a delayed job misses once its user has left a team."""
     program, effects, rights = context.program, context.effects, rights_of(context.program)
     reported = set()
+
+    def is_parked(job: Body) -> bool:
+        """Return whether a job is part of a run, which is parked if it loses its row."""
+        return is_generated(job.name) and bool(rights.kept_slots(job))
+
+    def successors(body: Body) -> Iterator[Body]:
+        return filterfalse(is_parked, rights.restricted_successors(body))
+
     for call in job_calls(program):
         is_delayed = any(option.word in ("in", "at") for option in call.node.options)
         if not (call.callee and is_delayed and rights.is_restricted(call.caller)):
             continue
-        kept = rights.kept_slots(call.callee)
-        if kept and is_generated(call.callee.name):  # a run that loses its row is parked
+        if is_parked(call.callee):
             continue
+        kept = rights.kept_slots(call.callee)
         jobs = [job for job in (call.callee, call.done, call.failed) if job and not is_exempt(job)]
-        reached = effects.graph.reachable(jobs, rights.restricted_successors)
+        reached = effects.graph.reachable(jobs, successors)
         for read in effects.in_bodies(reached, Effect.READ_SLOT):
             if read.slot and id(read.node) not in reported and _may_miss(context, read, kept):
                 reported.add(id(read.node))

@@ -400,7 +400,7 @@ def test_a_backup_under_load_restores_to_smaller_clusters(package: Path, tmp_pat
         for number in range(ACCOUNTS):
             body = {"name": f"a{number}", "amount": OPENING}
             assert nodes[number % 3].request("POST", "/open", body).status == 200
-        taken = [nodes[n % 3].get("/take_id")["result"] for n in range(12)]
+        taken = [nodes[n % 3].post("/take_id")["result"] for n in range(12)]
         assert len(set(taken)) == 12
         with Movers(nodes) as movers:
             wait_until(lambda: movers.moved > 50, "some transfers")
@@ -428,14 +428,14 @@ def test_a_backup_under_load_restores_to_smaller_clusters(package: Path, tmp_pat
         noted = first.get("/noted")["result"]
         assert 0 < noted <= movers.moved
         known = first.get("/ids")
-        new = first.get("/take_id")["result"]
+        new = first.post("/take_id")["result"]
         assert new > max(taken)
         assert new not in known
 
         second = cluster.grow()
         wait_until(lambda: second.get("/noted") == {"result": noted}, "the copy is complete")
         assert second.get("/all") == first.get("/all")
-        assert second.get("/take_id")["result"] not in [*taken, new]
+        assert second.post("/take_id")["result"] not in [*taken, new]
         body = {"from": "a0", "to": "a1", "amount": 5}
         assert second.request("POST", "/transfer", body).status == 200
         assert first.get("/total") == {"result": ACCOUNTS * OPENING}

@@ -113,7 +113,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     if consistency == "strong":
         wait_until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
     assert two.request("POST", "/put/a/1").status == 200
-    ids = [node.get("/number")["result"] for node in nodes.nodes for _ in range(3)]
+    ids = [node.post("/number")["result"] for node in nodes.nodes for _ in range(3)]
     one.kill()
     one.wipe()
     one.start()  # as ever
@@ -121,7 +121,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
 
     def answers() -> bool:
         with suppress(OSError):
-            early.append(one.request("GET", "/number"))
+            early.append(one.request("POST", "/number"))
         return bool(early)
 
     wait_until(answers, "it answers a client who waits for it from the beginning")
@@ -130,7 +130,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     wait_until(lambda: one.is_ready() and look(one, "a") == 1, "it has its data again")
     nodes.settle()
     assert one.status()["cluster"] == two.status()["cluster"]
-    ids += [node.get("/number")["result"] for node in nodes.nodes for _ in range(3)]
+    ids += [node.post("/number")["result"] for node in nodes.nodes for _ in range(3)]
     assert len(set(ids)) == len(ids)
 
 

@@ -65,7 +65,7 @@ def test_a_killed_node_rejoins_with_or_without_its_data(cluster: MakeCluster) ->
         assert node.request("POST", "/hit/page").status == 200
         node.request("POST", f"/put/{node.name}/1")
     wait_until(lambda: hits(two, "page") == 3, "all hits are at n2")
-    ids = {node.get("/number")["result"] for node in (one, two, three) for _ in range(3)}
+    ids = {node.post("/number")["result"] for node in (one, two, three) for _ in range(3)}
     for wiped in (False, True):
         two.kill()
         if wiped:
@@ -82,7 +82,7 @@ def test_a_killed_node_rejoins_with_or_without_its_data(cluster: MakeCluster) ->
         assert look(two, f"wiped-{wiped}") == 1
         assert two.request("POST", "/put/n2/2").status == 200
         wait_until(lambda: look(one, "n2") == 2, "n2 is heard again")
-        ids |= {two.get("/number")["result"]}
+        ids |= {two.post("/number")["result"]}
         nodes.settle()
     assert len(ids) == 11
 
@@ -158,7 +158,7 @@ def test_existing_data_is_merged_or_archived_only_on_request(cluster: MakeCluste
         wait_until(lambda guest=guest: look(guest, "ours") == 1, "it sees the cluster")
         expected = 7 if order == "--merge" else "nothing"
         wait_until(lambda n=name, e=expected: look(one, n) == e, f"n1 sees {expected}")
-        numbers = [node.get("/number")["result"] for node in (one, guest) for _ in range(3)]
+        numbers = [node.post("/number")["result"] for node in (one, guest) for _ in range(3)]
         assert len(set(numbers)) == len(numbers)
     assert any((nodes.nodes[-1].data / "set-aside-1").iterdir())
 

@@ -83,7 +83,7 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     assert one.status()["cluster"] != before
     assert one.request("POST", "/put/new/1").status == 200
     assert set(one.get("/all")) == {"new", *(f"k{key}" for key in range(5))}
-    assert one.get("/number")["result"] > 2**42
+    assert one.post("/number")["result"] > 2**42
     two.wipe()
     two.start("--join", one.bus)
     two.wait_ready()

@@ -85,7 +85,7 @@ class Purses:
 
     def ask(self, target: str, key: str | None = None, body: bytes = b"") -> Response:
         headers = {} if key is None else {b"idempotency-key": key.encode()}
-        request = Request("POST" if body else "GET", target, headers, body)
+        request = Request("POST", target, headers, body)
         return trio.run(self.site.respond, request, True)
 
     def total(self) -> Value:

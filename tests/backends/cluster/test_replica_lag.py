@@ -29,7 +29,7 @@ cell Notes {
     on share(n: Int) { 100 / n }
     on charge() { later pay() [tries 1] }
     on pay() { require false else 402 "no money" }
-    every 1s { _sweep(0) }
+    every 1s { let _ = _sweep(0) }
     on _sweep(n: Int) { 1 / n }
 }
 """

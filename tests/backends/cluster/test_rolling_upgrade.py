@@ -38,13 +38,16 @@ cell Audit {
 NEW = (
     OLD.replace(
         "accounts: Map<String, Int> [persistent]",
-        "accounts: Map<String, Int> [persistent]\n owners: Map<String, String> [persistent]",
+        "accounts: Map<String, Int> [persistent]\n owners: Map<String, String> [persistent]\n"
+        "past_owners: List<String>",
     )
     .replace(
         "on noted()",
-        "on own(name: String, owner: String) { owners.set(name, owner)\nowners.append(owner)\n"
+        "on own(name: String, owner: String) { owners.set(name, owner)\n"
+        "past_owners.append(owner)\n"
         'return remark(name, owner) }\non owner(name: String) { return owners.get(name) ?? "" }\n'
-        "on history() { return owners.list() }\non remarks() { return all_remarks() }\non noted()",
+        "on history() { return past_owners.list() }\n"
+        "on remarks() { return all_remarks() }\non noted()",
     )
     .replace(
         "memory { count:",

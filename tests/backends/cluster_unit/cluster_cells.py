@@ -36,7 +36,7 @@ class Shop(Cell):
 
     stock: Any = SlotDecl("stock", "Map<String, Int>", (Prop("persistent"),), shared=True)
     notes: Any = SlotDecl("notes", "Map<String, String>", (Prop("persistent"),), shared=True)
-    hits: Any = SlotDecl("hits", "Map<String, Int>", (), shared=True)
+    hits: Any = SlotDecl("hits", "Map<String, Int>", (Prop("ephemeral"),), shared=True)
     trail: Any = SlotDecl("trail", "List<String>", (Prop("persistent"),), shared=True)
     prices: Any = SlotDecl(
         "prices", "Map<String, Int>", (Prop("persistent"), Prop("versioned")), shared=True

@@ -54,10 +54,10 @@ def test_peers_exchange_signals_and_a_watcher_sees_both(tmp_path: Path) -> None:
             a.line(f"[bus] connected to localhost:{b.bus_port}")
             n = 0
             while not tail.lines:  # until the watcher is there
-                a.get(f"/shout/word/{n}")
+                a.post(f"/shout/word/{n}")
                 n += 1
             assert b.get("/look/word")["result"] in range(n)
-            b.get("/shout/back/7")
+            b.post("/shout/back/7")
             tail.line('noted[\\"back\\", 7]')
             tail.line('"EVENT _handled"')  # said after the handler, so perhaps later than that
             seen = [json.loads(line) for line in tail.lines]

@@ -31,11 +31,11 @@ ORDER = {"customer": "ann", "code": "A1", "total": "19.90", "day": "2027-01-04"}
 
 VARIANTS = {
     "files": {", encrypted": ""},
-    "encrypted": {', max_body("10MiB")': "", "File": "Bytes"},
+    "encrypted": {', max_body("10MiB")': "", "File": "Bytes", "send_file(": "("},
 }
 """Edits of the program. On etcd, one program could not have streamed files and encrypted slots."""
 
-_FILE = b"".join(b"line %d\n" % (number % 100) for number in range(100_000))
+FILE = b"".join(b"line %d\n" % (number % 100) for number in range(100_000))
 _SHARED = ("/stored", "/customers/ann", "/audit", "/reviews/r1", "/payments/1")
 
 
@@ -86,7 +86,7 @@ def _write(nodes):
         pages.append(post(node, f"/pages/p{number}").body["result"])
         post(nodes[-number % 3], "/journal", {"text": f"note {number}"})
     assert first.request("DELETE", "/pages/p2").status == 200
-    assert first.exchange("PUT", "/files/big", _FILE).status in (200, 204)
+    assert first.exchange("PUT", "/files/big", FILE).status in (200, 204)
     for node in nodes:
         post(node, "/draft", {"text": f"draft of {node.name}"})
     cookies = {

@@ -6,6 +6,7 @@ import ssl
 import subprocess
 import tarfile
 from contextlib import ExitStack, closing
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from somart.core.errors import SomaError
 from tests.backends.etcd.etcd_server import EtcdServer, encoded, needs_etcd
 from tests.backends.etcd.recorded_service import (
     ENVIRONMENT,
+    FILE,
     NODES,
     OPERATOR,
     ORDER,
@@ -136,6 +138,8 @@ def test_every_value_of_the_recording_opens_through_its_backup(
     variant, backend, unpack, tmp_path, request
 ):
     expected = unpack(variant)
+    # The recording of "encrypted" has the digest of an error, since `send_file` takes no Bytes.
+    expected["shared"]["file"] = sha256(FILE).hexdigest()
     with EtcdServer(tmp_path) as server:
         before = load_keys(server).pairs(), files_of(NODES)
         done = back_up().check()

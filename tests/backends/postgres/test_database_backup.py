@@ -37,6 +37,7 @@ cell Shop {
         brief: Map<String, Int> [persistent, ttl(1d)]
         diary: List<String> [persistent]
         secrets: Map<String, String> [persistent, encrypted, versioned]
+        secret_diary: List<String> [encrypted]
         ran: Map<String, Int> [persistent]
     }
     state order { initial: new  new -> paid -> sent  paid -> late }
@@ -57,7 +58,7 @@ cell Shop {
     }
     on note(line: String) {
         diary.append(line)
-        secrets.append(line)
+        secret_diary.append(line)
         next_id()
     }
     on remind(what: String) { ran.set(what, 1) }
@@ -66,7 +67,7 @@ cell Shop {
             "items", [items.len, items.get("k1"), items.get("k2"), items.get("__reserved")],
             "query", items.values |> filter(item => item.n == 3) |> len(),
             "others", [brief.get("a"), secrets.get("a"), get_status("o\\t1")],
-            "logs", [diary.list, secrets.list],
+            "logs", [diary.list, secret_diary.list],
         )
     }
     on runs() { ran.keys |> map(name => [name, ran.get(name)]) }

@@ -48,8 +48,8 @@ cell Notes {
     on logout() [POST "/logout", user] { sign_out() }
     on grant(req: Request) [POST "/token", user] { tokens.set("t1", req.user) }
     on revoke() [DELETE "/token", user] { tokens.delete("t1") }
-    on ask() [POST "/greeting", user] { later greet() }
-    on greet() {
+    on ask() [POST "/greeting", user] { later greet() [caller] }
+    on greet() [per_user] {
         for name in accounts.keys { accounts.set(name, { number: 0, greeted: true }) }
     }
 }
@@ -61,9 +61,11 @@ issuer = "env:ISSUER"
 client_id = "notes"
 client_secret = "env:CLIENT_SECRET"
 operator_role = "ops"
+shared_with = ["identify", "open"]
 [auth.login.open]
 issuer = "env:ISSUER"
 client_id = "open"
+shared_with = ["identify"]
 """
 
 

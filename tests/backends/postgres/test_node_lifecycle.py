@@ -207,8 +207,8 @@ def test_contradictory_options_are_usage_errors(serve, options, message):
 @pytest.mark.parametrize(
     ("cell", "message"),
     [
-        ("state door { initial: shut  shut -> open }", "state machine 'door' of cell Side"),
-        ("on go() { later went() }  on went() { 1 }", "the jobs of cell Side would be lost"),
+        ("state door { initial: shut  shut -> open }", "state machine 'door' of cell 'Side'"),
+        ("on go() { later went() }  on went() { 1 }", "job queue of cell 'Side'"),
     ],
 )
 def test_durable_data_that_would_stay_on_a_node_is_rejected(serve, cell, message):
@@ -216,7 +216,7 @@ def test_durable_data_that_would_stay_on_a_node_is_rejected(serve, cell, message
     code, errors = serve(METRONOME + side, "--database", closed_url())
     assert code == 1
     assert message in errors
-    assert "add `scale { replicas: 1 }` to cell Side" in errors
+    assert "share it with `scale { replicas: 2 }`" in errors
 
 
 def test_an_unreachable_database_is_a_startup_error(serve):
@@ -246,7 +246,7 @@ def test_local_slots_stay_in_the_data_directory(tmp_path, database_url):
 
 def test_soma_run_calls_a_handler_beside_a_node(tmp_path, database_url, monkeypatch, capfd):
     program = tmp_path / "notes.cell"
-    program.write_text("""cell Notes {
+    program.write_text("""cell Notes [public] {
         memory { notes: Map<String, String> [persistent] }
         scale { replicas: 1 }
         policy "own" for owner in notes { owner == caller.user }

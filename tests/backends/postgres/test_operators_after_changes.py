@@ -18,7 +18,7 @@ OLD = """
 cell type Role { variants { Admin, Guest } }
 cell type User { bio: String, role: Role }
 cell type Home { zip: Int, hash: String }
-cell Users {
+cell Users [public] {
     memory {
         users: Map<String, User> [persistent]
         homes: Map<String, Home> [persistent]
@@ -39,7 +39,7 @@ cell type Role { variants { Owner [was Admin], Guest } }
 cell type User { about: String [was bio], role: Role, lang: String = "en" }
 cell type OldHome { zip: Int, hash: String }
 cell type Home { code: String [was zip] }
-cell People [was Users] {
+cell People [was Users, public] {
     memory {
         members: Map<String, User> [persistent, was users]
         homes: Map<String, Home> [persistent]

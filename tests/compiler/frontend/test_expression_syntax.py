@@ -156,7 +156,11 @@ def test_emit_begins_a_statement() -> None:
     assert body_errors("emit = 5")
 
 
-@pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "-P { a }", "x[0] = 1"])
+def test_a_duration_can_be_the_value_of_a_block() -> None:
+    assert not body_errors("if is_urgent { 5s } else { 1h * tries }")
+
+
+@pytest.mark.parametrize("text", ["a.b = 1", "a %= 2", "-P { a }", "x[0] = 1"])
 def test_invalid_statements(text: str) -> None:
     assert body_errors(text)
 

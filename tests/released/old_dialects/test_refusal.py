@@ -222,7 +222,7 @@ def test_a_member_of_an_old_cluster_is_refused_before_it_changes_a_file(tmp_path
         "    on note_here",
         "    scale { replicas: 3, consistency: strong }\n    on note_here",
     )
-    main = upgraded_program(tmp_path / "app", "three", [shared])
+    main = upgraded_program(tmp_path / "app", "three", [shared, ("Front [local]", "Front")])
     before = files_of(data := shutil.copytree(preview / member, tmp_path / "data"))
     assert re.search(REFUSAL, failed_start(main, "--data", data))
     assert files_of(data) == before

@@ -142,7 +142,11 @@ def test_runs_keep_their_users_and_timeouts_under_keys_of_another_type(tmp_path,
 @pytest.mark.parametrize("policy", ["", 'policy "all" [any_caller] for note in notes { true }'])
 def test_ids_follow_a_slot_without_a_policy_whose_rows_change_too(tmp_path, capsys, policy):
     source = SHOP.replace('policy "own" for o in orders { o.user == caller.user }', policy)
-    source = source.replace(", public]", "]").replace("[bypass_policies]", "")
+    source = source.replace("[bypass_policies]", "")
+    source = source.replace(
+        "Order> [persistent]", "Order> [public, persistent]" if policy else "Order>"
+    )
+    source = source.replace(", public]", "]")
     source = source.replace("[per_user]", "")
     source = source.replace("[rows(orders)", "[public").replace("Bool }", "Bool, fax: String? }")
     shop = Project(tmp_path, capsys, source)
