@@ -10,7 +10,7 @@ from somart import App, StandaloneEngine
 from somart.core.http.auth.api_keys import new_key
 
 QUEUE = """
-cell Queue {
+cell Queue [public] {
     memory { jobs: Map<String, Map<String, String>> [persistent] }
     state job {
         initial: queued
@@ -24,7 +24,7 @@ cell Queue {
     on share(n: Int) { 100 / n }
     on charge(id: String) { later pay(id) [tries(1)] }
     on pay(id: String) { require id == "paid" else 402 "no money on {id}" }
-    every 1s { _sweep(0) }
+    every 1s { let _ = _sweep(0) }
     on _sweep(n: Int) { 1 / n }
 }
 """

@@ -26,6 +26,10 @@ def project(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_a_build_proves_what_is_required_and_reports_what_it_knows(capsys, tmp_path_factory):
+    def failed_build():
+        assert run_command(["build", "--runtime", "shared"]) == 1
+        return capsys.readouterr().err
+
     def build():
         assert run_command(["build", "--runtime", "shared"]) == 0
         rules = json.loads(Path("dist/main/certificate.json").read_text())["verify"].get(
@@ -39,15 +43,16 @@ def test_a_build_proves_what_is_required_and_reports_what_it_knows(capsys, tmp_p
     verdicts, messages = build()
     assert (verdicts, "only required proofs" in messages) == (["proved"], True)
     assert run_command(["verify"]) == 1
-    verdicts, messages = build()
-    assert (verdicts, "warning: violated: small" in messages) == (["proved", "violated"], True)
+    messages = failed_build()
+    assert "proved: not negative" in messages
+    assert "error: violated: small" in messages
     Path("main.cell").write_text(RULES.replace("[proved]", ""))
     assert build()[0] == []
     Path("main.cell").write_text(
         'cell A { state s { initial: a  a -> b } on f() { transition("x", "b") } }'
     )
     Path("soma.toml").write_text(TOML + '[verify]\nnever = ["b"]')
-    assert "warning: violated: never" in build()[1]
+    assert "error: violated: never" in failed_build()
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 COUNTER = """cell Counter {
+    face { signal bump(key: String) }
     memory { counts: Map<String, Int> [persistent] }
     SCALE
     on bump(key: String) {

@@ -16,13 +16,14 @@ import trio
 from somac.cli import run_command
 from somart.core.http.auth.api_keys import add_to_file, new_key
 from tests.support.commands import python_module
+from tests.support.faces import with_faces
 from tests.support.nodes import Server
 from tests.support.programs import imported_package
 
 SHOP = """
 cell type Line { sku: String  count: Int }
 cell type Order { id: String  lines: List<Line>  from: String?  share: Float }
-cell Shop {
+cell Shop [public] {
     memory { orders: Map<String, Order> [persistent] }
     on place(order: Order, times: Int = 2) -> Order { orders.set(order.id, order) order }
     on find(id: String) -> Order { orders.get(id) ?? response(404, map("error", "no order {id}")) }
@@ -31,13 +32,13 @@ cell Shop {
     on note(a: String, b: Int?) -> String { if b == () { a } else { "{a}{b}" } }
     on nothing() { () }
     on sizes() { map("result", orders.len) }
-    on page(title: String) { html("<b>{title}</b>") }
+    on page(title: String) { html(markup("<b>{title}</b>")) }
     on close(id: String) { id }
     on next() { next_id() }
     on events() { sse("x") }
     on fail() { 1 / 0 }
 }
-cell Audit {
+cell Audit [public] {
     on start() { "started" }
     on sum(a: Int, b: Int = 2) { a + b }
     on mine(req: Request, first: Int = 20) [role(clerk)] { "{req.user} {first}" }
@@ -57,7 +58,7 @@ ORDER = {"id": "ä/7", "lines": [{"sku": "tea", "count": 2**70}], "from": None, 
 def package(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ModuleType, Server]]:
     """Serve a package, and yield its client module and the server."""
     folder = tmp_path_factory.mktemp("client")
-    (folder / "shop.cell").write_text(SHOP, "utf-8")
+    (folder / "shop.cell").write_text(with_faces(SHOP), "utf-8")
     (folder / "soma.toml").write_text(MANIFEST)
     name = "typed_shop"
     command = ["build", str(folder / "shop.cell"), "-o", str(folder / "dist"), "--package", name]

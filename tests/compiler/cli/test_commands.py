@@ -132,7 +132,7 @@ def test_broken_pipe_prints_no_traceback(tmp_path: Path, cell) -> None:
 
 
 def test_ctrl_c_ends_quietly(tmp_path: Path, cell) -> None:
-    path = cell('cell Main { on run() { print("started") while true { let x = 1 } } }')
+    path = cell('cell Main { on run() { print("started") while true { let _ = 1 } } }')
     process = subprocess.Popen(
         [*SOMA, "run", path],
         cwd=tmp_path,
@@ -331,7 +331,7 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
 
 
 def test_watch_mode_keeps_its_port_open(tmp_path: Path, cell) -> None:
-    source = "cell Main {{ on version() {{ {} }} }}"
+    source = "cell Main {{ face {{ signal version() }} on version() {{ {} }} }}"
     command = [*SOMA, "serve", cell(source.format(1)), "-p", "0", "-w"]
     process = subprocess.Popen(
         [*command, "--quiet"], cwd=tmp_path, stderr=subprocess.PIPE, text=True

@@ -41,7 +41,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Place:
 def server(place: Place) -> Iterator[Server]:
     running = Server(SERVE, place.folder, place.folder / "data")
     running.call("/share/0")
-    running.call("/charge/4711")
+    running.call("/charge/4711", method="POST")
     yield running
     running.stop()
 

@@ -36,7 +36,7 @@ cell Shop {
         end shipped
     }
     on pack(id: String) [outside] { idiv(1, len(id) - 5) }
-    every 20ms { _share(0) }
+    every 20ms { let _ = _share(0) }
     on pay(port: Int) [POST "/pay", public] { later charge(port) [tries 2, pause 1ms..2ms] }
     on charge(port: Int) [outside] {
         http_request("GET", "http://127.0.0.1:{port}/hook/{API_KEY}?note={notes[1]}")

@@ -20,7 +20,7 @@ VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 OLDEST = VERSIONS[0]
 
 TOUR = """
-cell Shop {
+cell Shop { face { signal add(id: String, n: Int)  signal names() }
     memory { orders: Map<String, Int> [persistent] }
     state order { initial: new  new -> paid }
     on add(id: String, n: Int) { orders.set(id, n) orders.get(id) }

@@ -69,7 +69,7 @@ test "it starts" { start_job() }"""
 MISTAKES = {
     "a webhook under user": (
         WEBHOOK.replace("RULE", "user"),
-        "add `public`",
+        "or `public` if the signature is enough",
         ("signed(stripe)]", "public, signed(stripe)]"),
     ),
     "a webhook under a role": (
@@ -143,8 +143,9 @@ def test_a_message_leads_to_its_fix(soma, name):
 
 def test_a_webhook_keeps_its_login_unless_it_is_public(soma):
     source = WEBHOOK.replace("RULE", "user")
-    assert "left:  401" in soma(source, "test")[1]
+    assert "also needs a login" in soma(source, "test")[1]
     explicit = source.replace("signed(stripe)]", "user, signed(stripe)]")
+    assert "left:  401" in soma(explicit, "test")[1]
     assert soma(explicit, "check", "--strict")[0] == 0
     both = source.replace("signed(stripe)]", "public, user, signed(stripe)]")
     assert "both `public` and restricted" in soma(both, "check")[1]

@@ -36,7 +36,7 @@ cell Shop {
         visits: List<Int> [persistent]
     }
     state order { initial: open  open -> paid }
-    on seed() {
+    on seed() [public] {
         items.set("1", Item { name: "<b>ink</b>, \\"blue\\"", price: 3 })
         stock.set("ink", 5)
         stock.set("=1+1", -2)

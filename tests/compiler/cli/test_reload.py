@@ -94,6 +94,7 @@ def test_an_edit_that_is_saved_during_a_load_is_noticed():
 
 
 COUNTERS = """cell Shop {{
+    face {{ signal visit() }}
     memory {{
         visits: Map<String, Int> [persistent]
         orders: Map<String, Int> [persistent]

@@ -29,8 +29,8 @@ cell Shop {
     on login() [POST "/login", public] { sign_in("bob")  return { token: issue_token("jo") } }
     on logout() [POST "/logout", user] { sign_out() }
     on paid() [POST "/hook", signed(stripe)] { 1 }
-    on upload(req: Request) [POST "/files"] { [req.files[0].filename] }
-    on crash(n: Int) [GET "/crash"] { idiv(1, n) }
+    on upload(req: Request) [POST "/files", public] { [req.files[0].filename] }
+    on crash(n: Int) [GET "/crash", public] { idiv(1, n) }
     on failed(error: Map) [error_handler] { { detail: error.kind } }
 }
 """

@@ -25,6 +25,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 COUNTER = """cell Counter {
+    face { signal bump(key: String) }
     memory { counts: Map<String, Int> [persistent] }
     on bump(key: String) {
         let n = (counts.get(key) ?? 0) + 1

@@ -47,7 +47,7 @@ cell Shop {
     on count(x: Int?) -> Int { orders.len + (x ?? 0) }
     on half(of: Float) -> Float { of / 2 }
     on both(a: Bool, b: Bool = true) { a && b }
-    on page(title: String) { html("<h1>{title}</h1>") }
+    on page(title: String) { html(markup("<h1>{title}</h1>")) }
     on echo(v: Any) { v }
     on text(v: String) -> String { v }
     on pair(a: Int, b: Map<String, Int>?, c: List<Float?>) { list(a, b, c) }

@@ -76,7 +76,7 @@ def test_events_of_one_program_reach_the_other(tmp_path: Path) -> None:
         for message in ("hello", "bad"):
             assert down.call("/send", {"t": message}) == {}
         eventually(lambda: up.call("/received"), ["hello"])  # the failed handler left nothing
-        up.call("/say/yo")
+        up.call("/say/yo", method="POST")
         eventually(lambda: down.call("/told"), ["hello", "yo"])
         refused = down.call("/lnk", {"peer": "127.0.0.1:1"})
         assert refused["error"] == "connect: Connection refused (os error 111)"
@@ -93,7 +93,7 @@ def test_stream_delivers_only_subscribed_events(tmp_path: Path) -> None:
         ids, lines = [stream.readline().decode()], []  # now subscribed
         assert ids[0].startswith("id: ")
         for path in ("/say/a", "/pub/pass", "/pub/push"):
-            up.call(path)
+            up.call(path, method="POST")
         while len(lines) < 9:  # includes the blank line that ends each event
             line = stream.readline().decode()
             (ids if line.startswith("id: ") else lines).append(line)

@@ -100,11 +100,11 @@ def test_the_search_follows_the_current_test_files(program, capsys) -> None:
 
 
 CARDS = """cell Cards {
-    memory { notes: Map<String, String> [persistent]  sizes: Map<String, Int> [persistent] }
+    memory { notes: Map<String, String> [persistent]  sizes: Map<String, Int> [public] }
     rule "short" for size in sizes { size < 4 }
     policy "own notes" for (user, note) in notes { user == caller.user }
     on add(req: Request, text: String) [POST "/notes", user] { notes.set(req.user, text) }
-    on measure() [POST "/sizes"] { sizes.set("mode", len(MODE)) }
+    on measure() [POST "/sizes", public] { sizes.set("mode", len(MODE)) }
     on card(user: String) [GET "/cards/{user}", user, bypass_policies] {
         if MODE == "open" { notes[user] } else { () }
     }

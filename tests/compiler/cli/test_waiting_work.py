@@ -30,7 +30,7 @@ cell Shop [public] {
     on charge() { response(402, "declined") }
     on charge_outside() [outside] { response(402, "declined") }
     on show() [GET "/sent"] { sent[1] }
-    on pay(port: Int) [POST "/pay"] {
+    on pay(port: Int) [POST "/pay", effects] {
         let _ = http_request("POST", "http://127.0.0.1:{port}/", { json: sent[1] })
         sent.set(1, 3)
     }

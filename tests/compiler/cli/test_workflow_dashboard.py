@@ -18,15 +18,15 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
-TRIPS = """cell Trips {
+TRIPS = """cell Trips [public] {
     memory { guests: Map<Int, Int> [persistent]  approvals: Map<Int, Bool> [persistent] }
     workflow trip(id: Int, cents: Int, card_token: String) {
+        undo { step refunding: provider(id, "refund") [tries forever] }
         step paying: let receipt = provider(id, card_token)
-        undo { step refunding: provider(id, receipt) [tries forever] }
-        step booking: provider(id, "hotel") [tries 1]
+        step booking: provider(id, receipt) [tries 1]
         let remainder = cents % (guests[id] ?? 0)
         step waiting: until approvals.has(id) [timeout 3d]
-        guests.set(id, remainder)
+        guests.set(id, remainder + len(receipt))
     }
     on provider(id: Int, what: String) -> String [outside] { "<b>receipt {id}" }
     on book(id: Int) [POST "/trips/{id}"] { trip(id, 500, "tok_secret") }

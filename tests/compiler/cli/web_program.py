@@ -12,7 +12,7 @@ from tests.support.nodes import Server
 
 WALL = """
 cell type Note { text: String  stars: Int }
-cell Wall {
+cell Wall [public] {
     memory { notes: List<String> [persistent] }
     on note(note: Note) { notes.append(note.text)  emit noted(note.text)  notes.len }
     on all() { notes.list }
@@ -21,7 +21,7 @@ cell Wall {
         map("title", title, "name", picture.name, "type", picture.type, "bytes", picture.bytes)
     }
     on raw(req: Request) { map("method", req.method, "body", req.body) }
-    on enter(name: String) [public] { sign_in(name)  "hello {name}" }
+    on enter(name: String) { sign_in(name)  "hello {name}" }
     on mine(req: Request) [user] { req.user }
     on leave() { sign_out() }
     on news() { sse("noted") }

@@ -66,10 +66,10 @@ CASES = {
     ),
     "a job follows hidden rows": Case(
         OWNED % "on work() { 1 }\n on begin() { later work() }",
-        route("«|rows[1]»\n begin()", access="user"),
+        route("«|let _ = rows[1]»\n begin()", access="user"),
     ),
     "an event follows an earlier transaction": Case(
-        OWNED % 'on tell(row: Row) { publish("news", row) }',
+        OWNED % 'on tell(row: Row) { publish("news", row) [row row of rows] }',
         route('«|later »tell(rows[1] ?? fail(404, "none"))', access="user"),
     ),
     "straight-line code needs a helper": Case(
@@ -85,7 +85,7 @@ CASES = {
         route("print(1)\n «1|two(1, 2)»"),
     ),
     "a caller passes an invalid zone": Case(
-        'cell Lib { on shown(zone: String) { format_time(now_ms(), "%H", zone) } }',
+        'cell Lib { on shown(zone: String) { format_time(now_ms(), zone, "%H") } }',
         route('shown("«UTC|Nowhere»")'),
     ),
     "a failure may be passed on": Case(
@@ -145,7 +145,7 @@ CASES = {
     ),
     "a program sends events": Case(
         OWNED % "",
-        route('«1|publish("news", 1)»', access="user"),
+        route('«1|publish("news", 1) [caller]»', access="user"),
     ),
     "an attribute hides a type": Case(
         ROWS % "on first_row() -> Row? { rows[1] }",
@@ -174,7 +174,7 @@ CASES = {
     ),
     "a callee waits": Case(
         "cell Lib { on outer() { Main.inner() } }",
-        route("1", rest="on inner() { «1|sleep(1)» }"),
+        route("1", rest="on inner() { «1|sleep(1ms)» }"),
     ),
     "an inlined helper changes": Case(
         ROWS % "on some() { rows.values |> filter(r => Main.wanted(r)) |> take(5) }",
@@ -182,7 +182,7 @@ CASES = {
     ),
     "a receiver is added": Case(
         "cell Lib { on tell() { emit told(1) } }",
-        route("1", rest="on «other|told»(n: Int) { sleep(1) }"),
+        route("1", rest="on «other|told»(n: Int) { sleep(1ms) }"),
     ),
     "a job gets a timeout": Case(
         "cell Lib { on start_job() { later Main.work() } }",

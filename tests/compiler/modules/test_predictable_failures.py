@@ -47,8 +47,12 @@ def test_blocks_and_calls(project, body, codes):
 
 def test_fix_keeps_the_value_of_a_block_and_adds_a_measure(project):
     checks = 'test "fixed" { assert f() == [{ key: 7, count: 2 }] }'
-    project.write({"main": PROGRAM % ("", "[7, 7] |> agg(x => { x })") + checks}).soma("fix")
-    assert 'agg(x => x, "count")' in Path("main.cell").read_text()
+    project.write({"main": PROGRAM % ("", "[7, 7] |> agg(x => { x })") + checks})
+    assert run_command(["fix"]) == 1, "only the author knows whether a record is meant"
+    assert project.codes() == ["A483"]
+    fixed = Path("main.cell").read_text()
+    assert 'agg(x => { x }, "count")' in fixed
+    project.write({"main": fixed.replace("{ x }", "x")})
     assert "1 passed" in project.soma("test")
 
 

@@ -9,7 +9,7 @@ from somac.manifest import Manifest
 from somac.plan.amounts import Amount
 from somart.core.errors import SomaError
 from somart.testing import TestApp
-from tests.support.programs import compile_program
+from tests.support.programs import compile_program, without_checker
 
 pytestmark = pytest.mark.slow
 
@@ -87,7 +87,8 @@ def test_the_chunks_of_a_file_are_not_counted(tmp_path, capsys):
         send_request("PUT", "/f", { body: "tea", headers: { "Content-Type": "text/plain" } })
         assert send_request("GET", "/f").status == 200
     }""")
-    assert run_command(["test", str(tmp_path / "app.cell")]) == 0, capsys.readouterr()
+    with without_checker():  # `read` grows with the file, which is E471
+        assert run_command(["test", str(tmp_path / "app.cell")]) == 0, capsys.readouterr()
 
 
 @pytest.mark.usefixtures("negative_counts_trusted")

@@ -1,5 +1,6 @@
 """Cost verdicts and their checks, typed orders, and the places where a query must be run."""
 
+import re
 import tracemalloc
 
 import pytest
@@ -276,8 +277,10 @@ def test_hidden_work_fails_the_check(handler, properties, tmp_path):
     loaded = program(handler, properties)
     [refuted] = [one for one in check(loaded, Manifest()) if one.code.endswith("471")]
     assert refuted.code == "E471"
-    for edits, status in [((), 1), (refuted.edits, 0)]:
-        (tmp_path / "app.cell").write_text(apply_edits(loaded.source.text, edits))
+    assert not refuted.edits, "`soma fix` never removes a guarantee"
+    unbounded = re.sub(r" \[bounded\]|bounded, |, bounded", "", loaded.source.text)
+    for text, status in [(loaded.source.text, 1), (unbounded, 0)]:
+        (tmp_path / "app.cell").write_text(text)
         assert check_outcome(str(tmp_path / "app.cell"), False)[0].code == status
 
 
