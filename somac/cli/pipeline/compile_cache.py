@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 from ...input_files import changed_paths
-from ..base.terminal import use_colour
 from .program_store import CompiledProgram, ProgramStore
 
 
@@ -14,7 +12,6 @@ def load_compiled(path: str, also: tuple[Path, ...] = ()) -> CompiledProgram | N
     """Return the program at `path`, cached or compiled. Print errors and return None on failure."""
     store = ProgramStore(path, also)
     if (cached := store.complete()) and not changed_paths(cached.inputs or {}):
-        sys.stderr.write(cached.warnings[use_colour()])
         return cached.program
     from .compile_pipeline import compile_program, read, runnable
 

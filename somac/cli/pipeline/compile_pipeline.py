@@ -29,12 +29,11 @@ if TYPE_CHECKING:
 
 
 class Origin(NamedTuple):
-    """A program and its manifest as they were read, and the diagnostics that were printed then."""
+    """A program and its manifest as they were read."""
 
     program: Program
     manifest: Manifest
     inputs: Digests
-    diagnostics: tuple[Diagnostic, ...]
     store: ProgramStore
 
 
@@ -96,7 +95,7 @@ def unit_of(path: str, loaded: LoadResult, store: ProgramStore) -> CompilationUn
     if report_diagnostics(diagnostics):
         return None
     inputs = program.inputs | python_inputs(program)
-    origin = Origin(program, manifest, inputs, (*loaded.diagnostics, *diagnostics), store)
+    origin = Origin(program, manifest, inputs, store)
     return CompilationUnit(Path(path), program, manifest, origin)
 
 
@@ -157,7 +156,7 @@ def compile_program(unit: CompilationUnit) -> CompiledProgram:
         stores.insert(0, ProgramStore(stores[0].path, variant="other"))
     compilation = _compilation(unit, [store.latest for store in stores if store.latest])
     if unit.is_original and not any(error.severity is Severity.ERROR for error in unit.errors):
-        compilation = _with_check(compilation, unit, unit.origin)
+        compilation = _with_check(compilation, unit.origin)
     stores[0].save(compilation)
     return compilation.program
 
@@ -177,15 +176,6 @@ def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilati
     return Compilation(CompiledProgram(modules, promises, str(static_folder(unit))), cache.used)
 
 
-def _with_check(compilation: Compilation, unit: CompilationUnit, origin: Origin) -> Compilation:
-    """Add what a later command needs to skip the check, and to print the same warnings."""
-    from ...frontend.diagnostic_renderer import render
-
-    plain, coloured = (
-        "".join(f"{render(x, colour=on)}\n" for x in origin.diagnostics) for on in (False, True)
-    )
-    return compilation._replace(
-        inputs=origin.inputs,
-        warnings=(plain, coloured),
-        test_files=[*map(str, origin.store.also)],
-    )
+def _with_check(compilation: Compilation, origin: Origin) -> Compilation:
+    """Add what a later command needs to skip the check."""
+    return compilation._replace(inputs=origin.inputs, test_files=[*map(str, origin.store.also)])

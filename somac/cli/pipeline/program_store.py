@@ -37,13 +37,12 @@ class CompiledProgram(NamedTuple):
 class Compilation(NamedTuple):
     """A program that can run for as long as its `inputs` are unchanged, if it has any.
 
-    Its `cells` serve later versions too. `warnings` are as printed, without colour and with it.
+    Its `cells` serve later versions too.
     """
 
     program: CompiledProgram
     cells: Mapping[str, StoredCell]
     inputs: Digests | None = None
-    warnings: tuple[str, str] = ("", "")
     test_files: Sequence[str] = ()
 
 

@@ -131,15 +131,16 @@ def test_a_large_program_with_windows_line_ends_is_cached(compilings: list[str])
     assert cached_programs()[0].stat().st_size > Path("app.cell").stat().st_size
 
 
-def test_warnings_are_shown_at_each_start(capsys, compilings: list[str]) -> None:
-    Path("app.cell").write_text("cell A { on f() { list(1) } }")
+def test_a_manifest_error_is_shown_at_each_start(capsys, compilings: list[str]) -> None:
+    Path("soma.toml").write_text("[serve]\nprot = 8080\n")
     printed = []
     for _ in range(2):
-        served()
+        assert load_compiled("app.cell") is None
         printed.append(capsys.readouterr().err)
-    assert "warning" in printed[0]
+    assert printed[0].startswith("error: ")
+    assert "prot" in printed[0]
     assert printed[0] == printed[1]
-    assert len(compilings) == 1
+    assert len(compilings) == 2
 
 
 @pytest.mark.parametrize("flaw", ["others may write it", "another one's", "cut", "damaged"])
