@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.support.programs import without_checker
+
 
 @pytest.fixture
 def on_main(soma_on, tmp_path, monkeypatch):
@@ -115,7 +117,8 @@ GUARDED_ARMS = " ".join(f"x if x == {i} -> x" for i in range(120))
     ids=["loops", "try", "fields", "guards"],
 )
 def test_python_nesting_limit_is_reported(on_main, body, limit):
-    code, _, errors = on_main("run", handler(body))
+    with without_checker():  # which rejects a long chain first, as too deep to be typed
+        code, _, errors = on_main("run", handler(body))
     assert code == 1
     assert limit in errors
     assert "main.cell:1:" in errors

@@ -69,7 +69,7 @@ CASES = {
         route("«|let _ = rows[1]»\n begin()", access="user"),
     ),
     "an event follows an earlier transaction": Case(
-        OWNED % 'on tell(row: Row) { publish("news", row) [row row of rows] }',
+        OWNED % "on tell(row: Row) { emit news(row) }",
         route('«|later »tell(rows[1] ?? fail(404, "none"))', access="user"),
     ),
     "straight-line code needs a helper": Case(

@@ -8,7 +8,6 @@ import pytest
 from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
 from somac.cli.source_commands.check import check_outcome
-from somac.frontend.text_edits import apply_edits
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
@@ -267,7 +266,7 @@ def test_a_setting_bounds_a_cost_as_a_parameter_does(declared, body, verdict):
     [
         ("on f(n: Int [ge(0)]) [bounded] { s.values |> take(n) }", ""),
         ("on f(n: Int [ge(0)]) [bounded, scan] { s.values |> drop(n * 9) |> take(9) }", ""),
-        ("on f(n: Int) [scan, bounded] { for i in range(0, n) { s.get(i) } }", ""),
+        ("on f(n: Int) [scan, bounded] { for i in range(0, n) { let _ = s.get(i) } }", ""),
         ("on f(n: Int) [bounded] { s.values |> count(r => r.id > n) }", ""),
         ("on f(n: Int) [bounded, scan] { s.values |> find(r => r.id == n) }", ", encrypted"),
         ("memory { l: List<Place> [unique(zip)] } on f(p: Place) [bounded] { l.append(p) }", ""),
