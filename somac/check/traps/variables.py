@@ -17,6 +17,7 @@ from ...resolve.code.scopes import Var
 from ...typecheck.model import ANY, Type
 from ..context import CheckContext
 from .findings import trap
+from .propagation import origins
 
 
 def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -27,7 +28,7 @@ def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         if type(node) is n.Let and names[node.name] > 1:
             yield from _shadowing_let(variables, node)
         elif type(node) is n.Field and node.name in HIDDEN_FIELDS:
-            yield from _property_or_entry(context, variables, node)
+            yield from _property_or_entry(context, body, variables, node)
         elif type(node) is n.Call and node.name in ("map", "with"):
             first = 1 if node.name == "with" else 0
             for key, value in zip(node.args[first::2], node.args[first + 1 :: 2], strict=False):
@@ -148,17 +149,29 @@ def _literal_key(
 
 
 def _property_or_entry(
-    context: CheckContext, variables: _Variables, read: n.Field
+    context: CheckContext, body: Body, variables: _Variables, read: n.Field
 ) -> Iterator[Diagnostic]:
     """Report `counts.keys` of an untyped Map, to which data can add the key "keys"."""
     if context.types.field_access(read) != "either":
         return
     is_inferred = any(option.has_data_keys for option in context.types.of(read.target).options)
+    if is_inferred and _only_loses_fields(context, body, read.target):
+        is_inferred = False
     if is_inferred or _gets_computed_key(variables, read.target):
         name = read.name
         message = f'a computed key of this Map may be "{name}", and `.{name}` is then its value'
         fix = f'give the Map a type such as `Map<String, Any>`, or read the entry with `["{name}"]`'
         yield trap("A509", message, read, fix)
+
+
+def _only_loses_fields(context: CheckContext, body: Body, entries: n.Node) -> bool:
+    """Return whether a Map is what `without` leaves of a literal, and so has no key from data."""
+    return all(
+        isinstance(node, n.Call)
+        and node.name == "without"
+        and context.types.of(node.args[0]).kind == "Shape"
+        for node, _ in origins(context, body, entries)
+    )
 
 
 def _gets_computed_key(variables: _Variables, entries: n.Node) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import chain
 from pathlib import Path
+from typing import get_args
 
 from ...autofix import Fix
 from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
@@ -28,6 +29,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...load import read_source
 from ...resolve.annotations.routes import served_cell
+from ...typecheck.findings import MismatchKind
 from .folder_programs import FolderPrograms, Texts
 
 _FIXED_TRAPS = ("A484", "A503", "A504", "A505", "A506", "A507", "W420")
@@ -120,16 +122,23 @@ def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) 
     """Apply fixes to their files and return them, or apply none if they would add an error."""
     if not (fixes := _by_file(located)):
         return []
-    allowed, texts = len(folder.errors({})), _applied({}, fixes)
+    allowed, texts = folder.errors({}), _applied({}, fixes)
     if not _adds_no_error(folder, texts, allowed):
         return []
     folder.write(texts)
     return [*chain(*fixes.values())]
 
 
-def _adds_no_error(folder: FolderPrograms, texts: Texts, allowed: int) -> bool:
+def _adds_no_error(folder: FolderPrograms, texts: Texts, allowed: list[Diagnostic]) -> bool:
+    """Return whether new `texts` neither add an error nor trade one for a type mismatch."""
     errors = folder.errors(texts)
-    return len(errors) <= allowed and not any(error.code.startswith("E0") for error in errors)
+    if len(errors) > len(allowed) or _count_mismatches(errors) > _count_mismatches(allowed):
+        return False
+    return not any(error.code.startswith("E0") for error in errors)
+
+
+def _count_mismatches(errors: list[Diagnostic]) -> int:
+    return sum(error.code in get_args(MismatchKind) for error in errors)
 
 
 def _fix_warnings(folder: FolderPrograms) -> list[Fix]:
@@ -156,7 +165,7 @@ def _without_new_errors(
 
     Usually one check clears them all. Otherwise bisection finds those that it does not.
     """
-    allowed, pending = len(folder.errors(texts)), [fixes]
+    allowed, pending = folder.errors(texts), [fixes]
     safe: list[tuple[str, Fix]] = []
     while pending:
         tried = pending.pop()

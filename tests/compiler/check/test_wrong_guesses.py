@@ -104,6 +104,7 @@ def test_a_wrong_guess_gets_one_error(code, body):
         r'regex_replace(s, "\\b(\\w+)@\\w+\\.\\w+", "$1")',
         "m[s] ?? xs.get(0) ?? 0",
         "[(), 1][0] ?? 0",
+        "let rest = without({ a: 1, b: s }, s)\nrest.values",
         r'regex_find(s, "\\b\\d+\\b€")',
         'print("{nickname}")\nif nickname == () { "{m[s]}" } else { "{nickname}" }',
         """[markup("<p title='{nickname}'>"), to_string(nickname)]""",
