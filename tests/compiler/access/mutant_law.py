@@ -4,7 +4,7 @@ For each mutant of a program's policies, guards and bypassing code, `soma access
 the solver has proved that the policies are no wider. The exceptions are listed in `HARMLESS`.
 """
 
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 
 import pytest
@@ -68,12 +68,21 @@ class MutantTrial:
                 assert all(change.kind is not Kind.RENAMED for change in changes), str(mutant)
                 if any(change.fails for change in changes):
                     return FAILS
-        if any(found.severity is Severity.ERROR for found in check(program, self._manifest)):
+        # An error that the original has too must not excuse a mutant.
+        if self._errors(program) - self._own_errors:
             return INVALID
         if str(mutant) in HARMLESS and {change.kind for change in changes} <= {Kind.NARROWER}:
             return LISTED
         is_proved = any(change.is_proved for change in changes)
         return PROVED if is_proved and mutant.region == "policy" else UNSEEN
+
+    @cached_property
+    def _own_errors(self):
+        return self._errors(self._program)
+
+    def _errors(self, program):
+        found = check(program, self._manifest)
+        return {(x.code, x.message) for x in found if x.severity is Severity.ERROR}
 
     def _nearest_route(self, body):
         graph, successors = effects_of(self._program).graph, rights_of(self._program).successors

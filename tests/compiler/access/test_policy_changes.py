@@ -80,7 +80,8 @@ def test_a_constant_a_helper_and_the_operations_are_part_of_a_policy(old, new):
 
 
 def test_a_public_policy_admits_an_anonymous_caller():
-    change, *_ = changes_between(sheets("s.kind == Open"), sheets("s.kind == Open", "[public]"))
+    old, new = (sheets("s.kind == Open", x) for x in ("[any_caller]", "[any_caller, public]"))
+    change, *_ = changes_between(old, new)
     assert ("caller", "anonymous") in change.details
 
 

@@ -100,7 +100,9 @@ _FORMS = {
     "Patch": "{ ...change, count: <Int> }",
     "Page": "paged(<Items>)",
     "Int?": """counts.get(<Int>); to_int(<String>); <Int>; <Item?>?.count; <Patch>.count;
-        try { <Int> }.value; bumped(<String>).value""",
+        try { <Int> }.value;
+        if b { let r = bumped(<String>) | if r.error != () { print(r.error) } | r.value }
+        else { opt }""",
     "Bool?": "pairs.get((<Int>, <String>))",
     "String?": 'env("UNSET"); <Item>.note; <Names>[<Int>]; try { <Int> }.error',
     "Item?": """lookup(<String>); first(<Items>); <Item>; <Items>.get(<Int>);
@@ -122,6 +124,8 @@ FORMS = {
     kind: [" ".join(form.split()).replace(" | ", "\n") for form in text.split(";")]
     for kind, text in _FORMS.items()
 }
+_READ = "let _ = (n, s, d, time, item, maybe, opt, rows) "
+"""Follows a statement, because an assignment whose value is never used is an error."""
 _HOLE = re.compile(r"<([A-Za-z]+\??)>")
 
 
@@ -148,9 +152,9 @@ def handlers(rng, depth, mistakes):
     forms = ((kind, form) for kind, listed in FORMS.items() for form in listed)
     for number, (kind, form) in enumerate(forms):
         if kind == "Statement":
-            kind, form = "Int", f"{form} return n + item.count"
+            kind, form = "Int", f"{form} {_READ}return n + item.count"
         else:
-            form = f"{'<Statement> ' if depth > 1 else ''}return {form}"
+            form = f"{f'<Statement> {_READ}' if depth > 1 else ''}return {form}"
         body = _filled(rng, form, depth, mistakes)
         words = {"n", "s", *re.findall(r"\w+", body)}
         params = [one for one in PARAMETERS.values() if one[0] in words]

@@ -168,8 +168,11 @@ NO_FIXED_VALUE |= {"detached-audience", "status-result", "date-part"}
 
 
 def value_of(body: str) -> object:
-    assert messages(PROGRAM % body) == []
-    return json.loads(result(PROGRAM % body))
+    text = PROGRAM % body
+    if body in ("user == ()", "user != ()"):  # only an optional value can be `()`
+        text = text.replace("user: Map)", "user: Map?)")
+    assert messages(text) == []
+    return json.loads(result(text))
 
 
 def test_every_example_with_a_value_is_tested():

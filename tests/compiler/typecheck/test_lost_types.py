@@ -1,5 +1,7 @@
 """`Any` never arises silently: where a lost type would change a result, `check` says so."""
 
+from functools import partial
+
 import pytest
 
 from somac.check import check
@@ -39,11 +41,11 @@ cell A {
 }"""
 
 
-def reported(body, helpers=""):
+def reported(body, helpers="", tolerated=""):
     diagnostics = check(load_program(PROGRAM % (helpers, body)), Manifest())
     lost = [diagnostic for diagnostic in diagnostics if diagnostic.code in ("A463", "A467", "A468")]
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.severity is Severity.ERROR]
-    assert errors == lost
+    assert [error for error in errors if error.code != tolerated] == lost
     return lost
 
 
@@ -67,10 +69,11 @@ LOSSES = [
 
 @pytest.mark.parametrize("rows", LOSSES)
 def test_a_lost_type_is_reported_only_where_it_changes_the_result(rows):
-    [warning] = reported(f'let rows = {rows}\nsort_by(rows, "sku")')
+    lost = partial(reported, tolerated="A509" if "reduce" in rows else "")  # a sku may be "values"
+    [warning] = lost(f'let rows = {rows}\nsort_by(rows, "sku")')
     assert warning.message.startswith('`sort_by` treats "sku" as untyped data instead of String')
-    assert reported(f"let rows = {rows}\nlen(rows)") == []
-    assert reported(f'let rows: List<Item> = {rows}\nsort_by(rows, "sku")') == []
+    assert lost(f"let rows = {rows}\nlen(rows)") == []
+    assert lost(f'let rows: List<Item> = {rows}\nsort_by(rows, "sku")') == []
 
 
 @pytest.mark.parametrize(
@@ -225,9 +228,10 @@ def test_a_type_that_a_declared_generic_result_loses_is_reported(helpers, body, 
 )
 def test_a_type_that_an_accumulator_loses_is_reported_in_the_caller(index):
     helper = f"on _index(rows: List<Line>) {{ {index} }}"
-    [warning] = reported('sort_by(_index(lines).values, "sku")', helper)
+    lost = partial(reported, helpers=helper, tolerated="A509")  # a sku may be "values"
+    [warning] = lost('sort_by(_index(lines).values, "sku")')
     assert warning.message.startswith('`sort_by` treats "sku"')
-    assert reported("len(_index(lines).values)", helper) == []
+    assert lost("len(_index(lines).values)") == []
 
 
 def test_duplicates_that_a_generic_helper_keeps_are_reported():
@@ -332,7 +336,7 @@ def repeated(template, count, separator="\n"):
 
 SHAPES = UNION_MEMBERS + 1
 LIMITS = {
-    "calls": ("on _f(rows: List) { USE }", repeated("_f([{ f#: 1 }])", 64) + "\n_f(lines)"),
+    "calls": ("on _f(rows: List) { USE }", repeated("let _ = _f([{ f#: 1 }])", 64) + "\n_f(lines)"),
     "assignments": (
         "",
         "let rows = lines\n"
@@ -354,14 +358,17 @@ LIMITS = {
         "",
         "let rows = []\n" + repeated("for x# in lines {", 4) + " rows = lines }}}}\nUSE",
     ),
-    "loop passes": ("", "let rows = []\nlet a = []\nfor x in lines { a = [a]\nrows = lines }\nUSE"),
+    "loop passes": (
+        "",
+        "let rows = []\nlet _a = []\nfor x in lines { _a = [_a]\nrows = lines }\nUSE",
+    ),
     "nested reduce": (
         "",
         "let rows = reduce(lines, [], (a, x) => reduce(lines, a, (b, y) => push(b, y)))\nUSE",
     ),
     "recursive arguments": (
         "on _f(rows: Any, a: Any, b: Any, c: Any, n: Int) "
-        "{ if n > 0 { _f(a, b, c, rows, n - 1) }\nUSE }",
+        "{ if n > 0 { let _ = _f(a, b, c, rows, n - 1) }\nUSE }",
         "_f([], [], [], lines, 3)",
     ),
     "mutual recursion": (
@@ -497,11 +504,13 @@ on _cached_shops(s: String, xs: List<Shop>) { if s != "" { return from_json(s) }
 @pytest.mark.parametrize("join", JOINS)
 def test_a_type_that_is_joined_with_untyped_data_is_reported(join):
     lines, shops = (join.replace("TYPED", rows) for rows in ("lines", "shops"))
-    [order] = reported(f'{lines}\nsort_by(rows, "sku")', CACHED)
+    # `concat` also turns the rows into text.
+    lost = partial(reported, helpers=CACHED, tolerated="A502" if "concat" in join else "")
+    [order] = lost(f'{lines}\nsort_by(rows, "sku")')
     assert order.message.startswith('`sort_by` treats "sku" as untyped data')
-    [names] = reported(f"{shops}\nto_json(rows)", CACHED)
+    [names] = lost(f"{shops}\nto_json(rows)")
     assert "wire names" in names.message
-    assert reported(f'{lines}\nsort_by(rows, "shop") |> map(row => row.other)', CACHED) == []
+    assert lost(f'{lines}\nsort_by(rows, "shop") |> map(row => row.other)') == []
 
 
 @pytest.mark.parametrize(

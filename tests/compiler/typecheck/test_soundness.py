@@ -76,6 +76,7 @@ def test_an_accepted_handler_raises_no_type_error(seed):
     handlers = []
     for number in range(120):
         body = " ".join(generated(rng, "Statement", 3) for _ in range(2))
+        body += " let _ = (n, s, item, maybe, all_, opt)"  # an unused assignment is an error
         text = f"on f{number}({PARAMETERS}) -> Int {{ {body} return {generated(rng, 'Int', 2)} }}"
         handlers.append(" ".join(text.split()))
     first = DECLARATIONS.count("\n") + 1

@@ -27,11 +27,11 @@ cell Shop {
     memory {
         paid: Map<String, Int> [persistent]
         bans: Map<String, Bool> [persistent]
-        notes: Map<String, Int> [persistent]
-        words: Map<Int, String> [persistent]
-        plans: Map<String, Int> [persistent]
-        chosen: Map<Int, String> [persistent, references(_value -> plans)]
-        visits: Map<String, Int> [persistent]
+        notes: Map<String, Int> [persistent, public]
+        words: Map<Int, String> [persistent, public]
+        plans: Map<String, Int> [persistent, public]
+        chosen: Map<Int, String> [persistent, public, references(_value -> plans)]
+        visits: Map<String, Int> [persistent, public]
     }
     state order [rows(paid)] { initial: new  new -> paying -> done }
     rule "positive" for cents in paid { cents >= 0 }
@@ -39,7 +39,7 @@ cell Shop {
     rule "lower case" for plan in chosen { lowercase(plan) == plan }
     policy "own ban" [read] for (user, ban) in bans { user == caller.user }
     policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
-    policy "anybody pays" for cents in paid { true }
+    policy "anybody pays" [any_caller] for cents in paid { true }
 
     on ban(user: String) [POST "/bans", role(admin)] { bans.set(user, true) }
     on pay(id: String, payment: Payment, req: Request) [POST "/orders/{id}", user] {
@@ -51,20 +51,20 @@ cell Shop {
     after 1min in paying { _check(_id)  _close(_id) }
     on _check(id: String) { require (notes[id] ?? 1) > 0 else 409 "noted" }
     on _close(id: String) { transition(id, "done") }
-    on note(id: String) [POST "/notes"] { notes.set(id, 1) }
-    on keep(word: String) [POST "/words"] { words.set(1, _cut(word + word + "xyz")) }
+    on note(id: String) [POST "/notes", public] { notes.set(id, 1) }
+    on keep(word: String) [POST "/words", public] { words.set(1, _cut(word + word + "xyz")) }
     on _cut(word: String) -> String { substring(word, 0, 2) }
-    on visit(id: String) [POST "/visits"] { visits.set(id, _one()) }
+    on visit(id: String) [POST "/visits", public] { visits.set(id, _one()) }
     on _one() -> Int { 3 - 2 }
-    on add_plan(name: String) [POST "/plans"] { plans.set(trim(lowercase(name)), 1) }
-    on choose(plan: String) [POST "/choices"] { chosen.set(1, plan) }
-    on version() [GET "/version"] { 1 }
+    on add_plan(name: String) [POST "/plans", public] { plans.set(trim(lowercase(name)), 1) }
+    on choose(plan: String) [POST "/choices", public] { chosen.set(1, plan) }
+    on version() [GET "/version", public] { 1 }
 }
 """
 SEATS = """cell type Quota { size: Int, taken: Int }
 
-cell Seats {
-    memory { quotas: Map<Int, Quota> [persistent] }
+cell Seats [public] {
+    memory { quotas: Map<Int, Quota> [persistent, public] }
     rule "within size" for q in quotas { q.taken <= q.size }
     on open(id: Int, size: Int [ge(0)]) [POST "/quotas"] { quotas.set(id, { size, taken: 0 }) }
     on book(id: Int) [POST "/bookings"] {
@@ -101,13 +101,15 @@ class Edit(NamedTuple):
 
 IN_PYTHON = Edit("{ substring(word, 0, 2) }", '[python("cutting:cut"), pure]')
 EDITS = {
-    "query": Edit('"/version"] { 1 }', '"/version"] { [1] }'),
+    "query": Edit('"/version", public] { 1 }', '"/version", public] { [1] }'),
     "comment": Edit("use seats\n", "// A shop.\n\nuse seats\n"),
     "writer": Edit("taken: quota.taken + 1", "taken: 1 + quota.taken"),
     "helper of a writer": Edit("{ 3 - 2 }", "{ 3 - 1 }"),
     "searched writer": Edit('word + word + "xyz"', '"xyz" + word + word'),
     "helper": Edit("cents - FEE", "cents + 1 - FEE"),
-    "new route": Edit("    on version()", '    on ping() [GET "/ping"] { 2 }\n    on version()'),
+    "new route": Edit(
+        "    on version()", '    on ping() [GET "/ping", public] { 2 }\n    on version()'
+    ),
     "weaker rule": Edit("q.taken <= q.size", "q.taken <= q.size || q.size < 0"),
     "helper in Python": IN_PYTHON,
     "faulty writer": Edit("_net(payment.cents)", "_net(payment.cents) - 2", "positive"),
@@ -116,7 +118,9 @@ EDITS = {
     "faulty helper": Edit("{ cents ", "{ -3 + cents ", "positive"),
     "faulty searched helper": Edit("words.set(1, _cut(", 'words.set(1, "a" + _cut(', "short"),
     "faulty new writer": Edit(
-        "    on note(", '    on wipe() [POST "/wipe"] { visits.set("a", 3) }\n    on note(', "small"
+        "    on note(",
+        '    on wipe() [POST "/wipe", public] { visits.set("a", 3) }\n    on note(',
+        "small",
     ),
     "faulty parent": Edit("trim(lowercase(name))", "trim(uppercase(name))", "lower case"),
     "faulty type": Edit("cents: Int [ge(0)]", "cents: Int [ge(-2)]", "positive"),
@@ -160,7 +164,9 @@ class Project:
     def verify(self, is_warm: bool = True) -> Run:
         path = self.folder / "main.cell"
         program, manifest = load(path).program, load_manifest(path)[0]
-        errors = [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
+        # W129 is the error for the plain forms of hidden rows, which `verify` must find too.
+        found = (x for x in check(program, manifest) if x.code != "W129")
+        errors = [x.message for x in found if x.severity is Severity.ERROR]
         assert not errors, errors
         cache, progress = ModelCache(json.loads(self.stored) if is_warm else {}), Progress()
         options = RunOptions(

@@ -27,6 +27,8 @@ IS_FREE = 'require !(bookings.values |> any(b => b.desk == desk)) else 409 "take
 QUOTA = 'require bookings.len < 3 else 409 "too many"'
 IS_ADMIN = 'contains(req.roles, "admin")'
 FIRST_LINE = 6
+ALSO_VERIFIED = {"W129", "W134"}
+"""The errors for the plain forms of faults that the verifier must find by itself too."""
 
 
 def office(body, notes="", more=""):
@@ -41,7 +43,8 @@ def diagnostics_of(source):
 
 def verdicts_of(source):
     program, diagnostics = diagnostics_of(source)
-    assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
+    errors = [x for x in diagnostics if x.severity is Severity.ERROR]
+    assert not [x.message for x in errors if x.code not in ALSO_VERIFIED]
     return policy_verdicts(program, manifest_of(""), SearchBudget(0.1))
 
 
@@ -73,9 +76,9 @@ def test_an_open_query_gets_a_warning_without_calls(no_search, body):
     assert not finding.fails_strict
 
 
-def test_the_warning_has_calls_if_the_search_finds_some():
+def test_an_open_query_fails_if_the_search_finds_calls():
     [(finding, _)] = verdicts_of(office(IS_FREE)).results
-    assert (finding.verdict, finding.location.line) == ("enforced", FIRST_LINE)
+    assert (finding.verdict, finding.location.line) == ("violated", FIRST_LINE)
     assert len(finding.calls) >= 2
 
 
@@ -111,9 +114,18 @@ def test_an_annotated_helper_accepts_only_its_own_check(no_search):
     assert warned_lines(verdicts_of(source)) == [FIRST_LINE + 1]
 
 
-def test_the_annotation_accepts_no_lookup_of_a_hidden_row(no_search):
+def test_the_annotation_accepts_a_lookup_only_if_the_caller_has_own_rows(no_search):
     source = office(f'{QUOTA}\nrequire !bookings.has(desk) else 409 "taken"', ", per_user")
-    assert verdicts_of(source).results[0][0].proved == ""
+    assert verdicts_of(source).results[0][0].proved
+    owners_write = "[write] for b in bookings { b.user == caller.user }"
+    admins_read = 'policy "admins" [read] for b in bookings {'
+    source = source.replace(
+        "for b in bookings { b.user == caller.user ||", f"{owners_write}\n{admins_read}"
+    )
+    for_admins, diagnostics = diagnostics_of(source)
+    assert "A107" in {diagnostic.code for diagnostic in diagnostics}
+    verdicts = policy_verdicts(for_admins, manifest_of(""), SearchBudget(0.1))
+    assert verdicts.results[0][0].proved == ""
 
 
 def test_an_annotation_that_accepts_nothing_is_reported():

@@ -13,7 +13,7 @@ README = (ROOT / "README.md").read_text("utf-8")
 SHOP = re.search(r"```soma shop.cell\n(.*?)```", README, re.DOTALL)[1]
 # Anybody can join the staff, who see all orders, and the list of orders has no bound.
 PROGRAM = (
-    SHOP.replace("[persistent]", "[persistent]\n staff: Map<String, Bool> [persistent, public]")
+    SHOP.replace("Map<Int, Order>", "Map<Int, Order>\n staff: Map<String, Bool> [public]")
     .replace("== caller.user", "== caller.user || staff.has(caller.user)")
     .replace(
         'show(id: Int) -> Order? [GET "/orders/{id}", user] { orders[id] }',

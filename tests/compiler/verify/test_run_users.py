@@ -57,7 +57,7 @@ HIDDEN = {
     ),
 }
 VISIBLE = {
-    "any user": access("true", head="public"),
+    "any user": access("true", head="public").replace('"approvals"', '"approvals" [any_caller]'),
     "started by admins": access(guard=", role(admin)"),
     "owner": access(OWNER),
     "tenant": access("a.org == caller.claims.org"),

@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from somac.cli.build_commands import build_verification
 from somac.cli.commands import invoke
 from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.explore import SearchBudget
@@ -104,8 +105,12 @@ def test_all_formats_agree(small_search, monkeypatch, source, mark, verdict, cod
 
 
 @pytest.mark.slow
-def test_a_build_records_the_verdicts_and_keeps_a_proved_check(small_search):
+def test_a_build_records_the_verdicts_and_keeps_a_proved_check(small_search, monkeypatch):
     source = till('rule "small" (cash.get(_id) ?? 0) < 1', "enforced")
+    assert small_search(source, "build", "-o", "dist", "--verify") == (1, "")
+    assert not Path("dist").exists()
+    # Behind that refusal, the certificate must still tell the truth.
+    monkeypatch.setattr(build_verification, "report_verification", lambda _: False)
     code, output = small_search(source, "build", "-o", "dist", "--verify")
     assert code == 0
     assert output.startswith("built ")

@@ -50,7 +50,7 @@ cell Shop {
     rule "positive" for cents in paid { cents >= 0 }
     policy "own ban" [read] for (user, ban) in bans { user == caller.user }
     policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
-    policy "anybody pays" for cents in paid { true }
+    policy "anybody pays" [any_caller] for cents in paid { true }
     policy "own note" for (user, note) in notes { user == caller.user }
     policy "own card" for owner in cards { owner == caller.user }
     on issue(user: String) [POST "/cards", role(admin), bypass_policies] { cards.set(user, user) }
@@ -69,7 +69,7 @@ cell Shop {
     on _check(id: String) { require (notes[id] ?? 1) > 0 else 409 "noted" }
     on _close(id: String) { transition(id, "done") }
     on note(req: Request) [POST "/notes", user] { notes.set(req.user, 1) }
-    on version() [GET "/version"] { 1 }
+    on version() [GET "/version", public] { 1 }
 }
 """
 TOML = '[verify]\neventually = ["done"]\n'
@@ -91,7 +91,9 @@ def short_searches_on_one_core():
 def verified(source, cache, toml=TOML):
     """Return the JSON report, and the names of the properties that are not proved."""
     program, manifest = load_text(source, "shop.cell").program, manifest_of(toml)
-    assert not [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
+    # W129 is the error for the plain forms of hidden rows, which `verify` must find too.
+    found = (x for x in check(program, manifest) if x.code != "W129")
+    assert not [x.message for x in found if x.severity is Severity.ERROR]
     report = verify([program], manifest, delivers)
     report = with_verdicts(
         report, program, manifest, RunOptions(cache=cache, decides_liveness=True)

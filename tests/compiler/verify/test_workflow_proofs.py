@@ -207,6 +207,7 @@ def test_a_wait_needs_claims_that_pass_validation(termination, least, verdict):
         if req.claims.level >= {least} {{ refunds.set(id, 1) }} }}"""
     source = source_of("step a: until refunds.has(id)", route)
     claims = "cell type Claims { level: Int [le(5)] }"
+    source = source.replace("cell Shop", "cell Shop [user]")
     assert verdict_of(termination(f"{claims}\n{source}")) == verdict
 
 
@@ -342,7 +343,8 @@ cell Documents {
 )
 def test_a_streamed_file_may_park_a_run(termination, body):
     source = DOCUMENTS.replace("BODY", body)
-    assert "may fail" in termination(source).message
+    # `check` rejects the plain cases too.
+    assert "may fail" in termination(source, tolerated={"W422"}).message
     assert verdict_of(termination(source.replace(', max_body("1GiB")', ""))) == "proved"
 
 
@@ -394,8 +396,10 @@ def test_a_row_may_be_deleted_before_its_run_starts(termination):
 def test_a_run_must_not_lose_the_row_of_its_state(termination):
     source = source_of(f"charges.set(id, cents)\n{PAY}", "MORE", "[rows(charges)]")
     erase = 'on erase(id: String) [DELETE "/orders/{id}"] { charges.delete(id) }'
-    policy = 'policy "anyone" for cents in charges { true }'
-    source = source.replace("[rows", "[bypass_policies, rows")
+    policy = 'policy "anyone" [any_caller] for cents in charges { true }'
+    source = source.replace("[rows", "[bypass_policies, rows").replace("Shop", "Shop [user]")
+    for slot in ("refunds: Map<String, Int> [", "approvals: Map<String, Bool> ["):
+        source = source.replace(slot, f"{slot}public, ")
     assert verdict_of(termination(source.replace("MORE", policy))) == "proved"
     assert "lose its state" in termination(source.replace("MORE", f"{policy}\n{erase}")).message
 

@@ -20,10 +20,10 @@ def generate_with_hidden_rows(seed):
     return sample
 
 
-def _bans(sample, readers, body):
+def _bans(sample, readers, body, marks=""):
     sample.slots += ["bans: Map<String, Item> [persistent]"]
     sample.slots += ["grants: Map<String, Int> [persistent, public]"]
-    sample.policy = f'policy "bans" for (user, b) in bans {{ {_IS_MOD} || {readers} }}'
+    sample.policy = f'policy "bans" {marks}for (user, b) in bans {{ {_IS_MOD} || {readers} }}'
     names = [(user,) for user in USERS]
     sample.route("ban", "user: String", "bans.set(user, { n: 1 })", names, ", role(mod)")
     sample.route("enter", REQUEST, body, [()])
@@ -44,7 +44,8 @@ def _behind_an_import(rng, sample):
     sample.imports.append(("Shop.doors", 1, {"n": 1}))
     is_free = rng.choice(["!(bans.values |> any(b => b.n == 1))", "bans.len == 0"])
     checks = f'require doors.has(1) else 404 "no door"\n require {is_free} else 403 "closed"'
-    _bans(sample, rng.choice(["b.n == 0", "b.n == 1"]), f"{checks}\n grants.set(req.user, 1)")
+    readers = rng.choice(["b.n == 0", "b.n == 1"])
+    _bans(sample, readers, f"{checks}\n grants.set(req.user, 1)", "[any_caller] ")
 
 
 def _behind_a_wait(rng, sample):
@@ -52,7 +53,7 @@ def _behind_a_wait(rng, sample):
     sample.slots.append("decisions: Map<Int, Bool> [persistent]")
     readers = rng.choice([_IS_MOD, "true"])
     sample.code.append(f'policy "readers" [read] for d in decisions {{ {readers} }}')
-    sample.code.append('policy "writers" [write] for d in decisions { true }')
+    sample.code.append('policy "writers" [write, any_caller] for d in decisions { true }')
     sample.code.append(
         "workflow payout(id: Int) [public] { step waiting: until decisions.has(id) }"
     )

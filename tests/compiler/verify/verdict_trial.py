@@ -46,6 +46,8 @@ CALLS = 10
 ROUNDS = 12
 HOUR = 3_600_000
 PLAIN, LIVE = manifest_of(""), manifest_of(f"[verify]\neventually = {list(GOALS)}")
+ALSO_VERIFIED = {"W129", "W257"}
+"""The errors for hidden rows. The verdicts on such programs must be right without `check`."""
 
 
 def ignore(_line):
@@ -190,7 +192,8 @@ class Trial:
         self.contradictions, self.counts = [], Counter()
         has_goals = self.sample.ids and not self.sample.is_workflow
         program, manifest = _program(self.sample.text()), LIVE if has_goals else PLAIN
-        errors = [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
+        found = (x for x in check(program, manifest) if x.code not in ALSO_VERIFIED)
+        errors = [x.message for x in found if x.severity is Severity.ERROR]
         assert not errors, (errors, self.sample.text())
         report = with_liveness(verify([program], manifest, delivers), program, manifest)
         if self.sample.rules or self.sample.policy:
