@@ -63,7 +63,7 @@ def test_peers_exchange_signals_and_a_watcher_sees_both(tmp_path: Path) -> None:
             seen = [json.loads(line) for line in tail.lines]
             assert {entry["name"] for entry in seen} == {"EVENT", "EVENT _handled"}
             assert {entry["direction"] for entry in seen} == {"in", "out"}
-            a.get("/sneak")
+            a.post("/sneak")
             b.line("[bus] no handler for '_noted'")
             assert b.get("/look/secret")["result"] == -1
     assert a.lines[-1].endswith(" info: stopping"), a.lines

@@ -308,7 +308,9 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
         assert soma_exit_code("restore", file, "--database", database_url, *options) == 1
         return capsys.readouterr().err
 
-    assert "'Shop.secrets' must be encrypted again: name the key with --key-file" in error_of(good)
+    assert "'Shop.secret_diary' must be encrypted again: name the key with --key-file" in error_of(
+        good
+    )
     bad.write_bytes(bytes(32))
     assert "wrong encryption key" in error_of(good, "--key-file", bad)
     bad.write_bytes(good.read_bytes()[:-200])

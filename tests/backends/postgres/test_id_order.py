@@ -24,7 +24,7 @@ DESK = """
 memory { tickets: Map<Int, String> [persistent] }
 on add() [POST "/add"] { let id = next_id()  tickets.set(id, "")  id }
 on add_late() { let id = next_id()  sleep(1ms)  tickets.set(id, "")  id }
-on add_file() [effects] { let id = next_id()  write_file("{id}.txt", "")  id }
+on add_file() [effects] { let id = next_id()  let _ = write_file("{id}.txt", "")  id }
 on add_if_free() { let id = next_id()  require !tickets.has(id) else 409 "taken"  id }
 on look(id: Int) { tickets.set(0, tickets[id] ?? "") }
 on refuse() { let id = next_id()  require id < 0 else 400 "no" }
