@@ -21,7 +21,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children, rewrite, walk
 from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.catalogue.slot_operations import WRITES
-from ..frontend.linking.slot_names import is_qualified_slot, without_qualifiers
+from ..frontend.linking.slot_names import is_qualified_slot, with_shortest_names
 from ..frontend.source import Span
 from ..frontend.syntax.printer import ExpressionPrinter, expr_text
 from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
@@ -38,7 +38,7 @@ def digest(*parts: object) -> str:
 
 
 def _text(code: n.Expr) -> str:
-    return without_qualifiers(expr_text(code), code)
+    return with_shortest_names(expr_text(code), code)
 
 
 def without_defaults(call: n.Call, params: Sequence[n.Param]) -> n.Call:
@@ -107,7 +107,7 @@ class Fingerprints:
         if isinstance(value, n.Expr):
             return digest(_text(value))
         assert isinstance(statement, n.Stmt)
-        return digest(without_qualifiers(ExpressionPrinter(None).stmt(statement), statement))
+        return digest(with_shortest_names(ExpressionPrinter(None).stmt(statement), statement))
 
     def _digests(
         self, code: Code, is_wanted: Callable[[int], bool], step: Point | None = None

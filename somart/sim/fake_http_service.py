@@ -8,15 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from random import Random
 from typing import NamedTuple
+from unittest.mock import patch
 
 import trio
 
 from ..core import std
+from ..core.errors import SomaError
 from ..core.executor.python import handler_call
 from ..core.executor.python.function_loader import call_function
 from ..core.model.http_options import STREAM_OPTIONS
+from ..core.node.doubles import CONNECTIONS
 from ..core.values import Value, text
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
@@ -87,15 +91,26 @@ class FakeHttpService:
     def intercept_calls(self) -> Iterator[None]:
         """Route `http_get`, `http_post` and `http_request` to this service within the block.
 
-        Calls of Python functions fail unless they are `pure`.
+        Files are not written, connections fail, and so do Python functions that are not `pure`.
         """
-        before = std.http_get, std.http_post, std.http_request, handler_call.asking
-        std.http_get, std.http_post, std.http_request = self.request, self.request, self.any_request
-        handler_call.asking = _call_inline
-        try:
+        builtins: dict[str, object] = {
+            "http_get": self.request,
+            "http_post": self.request,
+            "http_request": self.any_request,
+            "write_file": _skip_write,
+            "write_csv": _skip_write,
+            **{name: partial(_refuse_connection, name) for name in CONNECTIONS},
+        }
+        with patch.multiple(std, **builtins), patch.object(handler_call, "asking", _call_inline):
             yield
-        finally:
-            std.http_get, std.http_post, std.http_request, handler_call.asking = before
+
+
+def _skip_write(*_: Value) -> Value:
+    return True
+
+
+async def _refuse_connection(builtin: str, *_: Value) -> Value:
+    raise SomaError(f"`{builtin}` opens no connection in a simulation")
 
 
 async def _call_inline(

@@ -14,7 +14,7 @@ from somart.core.values.each_steps import Loop
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.linking.slot_names import without_qualifiers
+from ...frontend.linking.slot_names import with_shortest_names
 from ...frontend.program import Program
 from ...frontend.syntax.printer import ExpressionPrinter
 from ...resolve.code.jobs import batched_jobs
@@ -74,7 +74,7 @@ def continuation_of(
         *map(printer.expr, filters),
         *(f"{var.name}: {type_of(var)}" for var in variables),
     ]
-    text = without_qualifiers("\n".join(content), *lambdas.values(), each, *filters)
+    text = with_shortest_names("\n".join(content), *lambdas.values(), each, *filters)
     digest = sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
     uses = (node for node in routine.nodes if isinstance(node, n.Name))
     stored: list[n.Node] = [node for node in uses if routine.scopes.var(node) in variables]

@@ -61,16 +61,31 @@ def _shortest(program: Program, cell: n.Cell, qualified: str) -> str:
 def without_qualifiers(text: str, *code: n.Node) -> str:
     """Return the text of some code with the bare names of its slots.
 
-    Digests and titles of code are stored, and must stay when a new module forces a name to be
-    qualified. Code that uses two slots of one name keeps what tells them apart.
+    The titles of rules and the digests of timeouts are stored, and must stay when a new module
+    forces a name to be qualified. Code that uses two slots of one name keeps what tells them apart.
     """
     nodes = [node for root in code for node in walk(root) if isinstance(node, n.Name)]
     names = {node.name for node in nodes}
     for node in filter(is_qualified_slot, nodes):
         if not has_namesake(node.name, names):
-            spellings = "|".join(map(re.escape, (node.span.text, node.name)))
-            text = re.sub(rf"\b(?:{spellings})\b", bare_name(node.name), text)
+            text = _respelled(text, node, bare_name(node.name))
     return text
+
+
+def with_shortest_names(text: str, *code: n.Node) -> str:
+    """Return the text of some code with `Cell.slot` only where the bare name would not do.
+
+    Unfinished work must not take `Blog.tags` for `Shop.tags`, so its digests use this text.
+    """
+    nodes = (node for root in code for node in walk(root) if isinstance(node, n.Name))
+    for node in filter(is_qualified_slot, nodes):
+        text = _respelled(text, node, node.name)
+    return text
+
+
+def _respelled(text: str, slot: n.Name, name: str) -> str:
+    spellings = "|".join(map(re.escape, (slot.span.text, slot.name)))
+    return re.sub(rf"\b(?:{spellings})\b", name, text)
 
 
 def is_qualified_slot(node: n.Name) -> bool:

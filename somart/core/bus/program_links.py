@@ -29,7 +29,7 @@ from ..txn.outcomes.failure_reports import report_failure
 from ..validation.dispatcher import Dispatcher, Principal
 from ..validation.handler_signature import ValidationError
 from ..validation.request_type import BUS
-from ..values.json_codec import InvalidJSON, parse_json, to_json
+from ..values.json_codec import InvalidJSON, keeping_digits, parse_json, to_json
 from .channel import Channel, LinkError, dial, innermost_error
 
 if TYPE_CHECKING:
@@ -221,6 +221,7 @@ class Links:
         """
         return self._dispatcher.find(signal.name, any_cell=dialled)
 
+    @keeping_digits()
     def arguments(self, cell: str, signal: Signal) -> list[Value]:
         """Authorize the sender of `signal` and return the validated arguments for its handler.
 

@@ -97,11 +97,27 @@ class Workflows(LoopExtension):
 
     async def before_commit(self, transaction: Transaction) -> None:
         flows = self.by_name.values()
+        deletions = [
+            partial(flow.check_deletion, run)
+            for flow in flows
+            for run in flow.deleted_rows()
+            if not self._may_delete_rows(flow, transaction)
+        ]
+        if deletions:
+            await fetched(repeatable, gather, deletions)
         if any(map(self.is_awaited, transaction.writes)):
             await fetched(repeatable, gather, [flow.watches.signal for flow in flows])
         if self in (transaction.policy_notes or ()):
             tasks = [partial(flow.settle, run) for flow in flows for run in flow.notes]
             await fetched(repeatable, gather, tasks)
+
+    def _may_delete_rows(self, flow: Workflow, transaction: Transaction) -> bool:
+        """Return whether a transaction is the workflow's own, or moves rows with their runs."""
+        cause = transaction.cause
+        if cause is None or cause.moves_rows:
+            return True
+        owner, _ = self._run_jobs.get((self._app.cells.get(cause.cell), cause.handler), (None, ""))
+        return owner is flow
 
     def warnings(self) -> list[str]:
         """Return the log lines about the runs that fail in the current transaction."""

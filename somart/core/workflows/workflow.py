@@ -32,6 +32,7 @@ from ..txn.outcomes.failure_reports import report_failure
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, drive
 from ..values import Value, text
+from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .condition_reads import ConditionReads
 from .fan_out import FanOut, NewParts
@@ -98,10 +99,14 @@ class Workflow:
         self.take, self.put = transfer.take, transfer.put
         self._owners = RunOwners(app.policies.owners, self.machine) if app.policies else None
         self._steps = {step.stored: step for step in spec.steps}
+        followed = self.machine.decl.followed_slot
+        self._rows = self._bound(followed).table if followed else None
 
     def _slot(self, role: str) -> Slot:
-        decl = self.cell.soma_slots[w.generated_name(self.spec.name, role)]
-        bound = getattr(self.cell, decl.attribute)
+        return self._bound(w.generated_name(self.spec.name, role))
+
+    def _bound(self, slot: str) -> Slot:
+        bound = getattr(self.cell, self.cell.soma_slots[slot].attribute)
         return cast("Slot", getattr(bound, "local", bound))
 
     @property
@@ -195,6 +200,25 @@ class Workflow:
         # The caller may delete the row next, and nothing would then show that access was lost.
         if acts_as_user and self._owners.has_lost_access(run, record.identity, owner):
             self.table.save(run, record._replace(audience=[*self._owners.as_excluded(owner)]))
+
+    def deleted_rows(self) -> list[str]:
+        """Return the ids of the rows of `rows(slot)` that the transaction deletes."""
+        pending = CURRENT.get().writes.get(self._rows) if self._rows else None
+        return [unescaped(key) for key, row in pending.data.items() if not row] if pending else []
+
+    def check_deletion(self, run: str) -> None:
+        """Raise SomaError with status 409 if a run would go on without its row."""
+        key = self.runs.stored_key(run)
+        row = uncounted().get(self.runs.table, key)
+        if row is None or row.value.get(w.ABORTING):
+            return
+        step = self._steps.get(w.step_at(str(row.value[w.POSITION])))
+        if step and (step.in_undo or step.name in self.spec.cleanups):
+            return
+        if uncounted().base.get(self.runs.table, key) is None:  # the run's first code deletes it
+            return
+        problem = f"this row has an unfinished run of '{self.spec.name}'"
+        raise rejected(409, f"{problem}: cancel that before deleting the row")
 
     def _owner(self, run: Value, record: RunRecord) -> RunOwner:
         return RunOwner(record.owner, record.user_claims, bool(self._state(run)))

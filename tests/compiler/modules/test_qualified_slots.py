@@ -208,7 +208,30 @@ def test_qualifying_a_name_changes_no_digest_title_or_index(project):
     project.write({"main": re.sub(r"(Shop|App)\.", "", EVERYWHERE), "lib/shop": SHOP})
     before = generated_code(project)
     assert generated_code(project.write({"main": EVERYWHERE})) == before
-    assert generated_code(project.write({"lib/blog": BLOG})) == before
+    # Only unfinished runs and loops must tell the slot from a new namesake.
+    changed = {*generated_code(project.write({"lib/blog": BLOG}))} - {*before}
+    assert changed
+    assert all(re.search(r"[0-9a-f]{8}", line) for line in changed), changed
+
+
+@pytest.mark.parametrize(
+    ("code", "finding"),
+    [
+        (
+            "on clear() { each 9 id in Blog.tags.keys { Blog.tags.delete(id) } }\n"
+            "on begin() { later clear() }",
+            "a half-finished `each` of 'clear' in 'App' cannot continue",
+        ),
+        (
+            "workflow flow(id: Int) {\n"
+            "Blog.log.append(id)  undo { Blog.tags.delete(id) }  step waiting: sleep 1d }",
+            "that may not undo their work",
+        ),
+    ],
+)
+def test_unfinished_work_does_not_continue_with_the_slot_of_another_cell(project, code, finding):
+    project.write({"old": source(code), "main": source(code.replace("Blog.", "Shop."))})
+    assert finding in project.attempt("migrate", "--check", "old.cell", "main.cell").output
 
 
 def test_the_editor_finds_each_use_and_the_formatter_keeps_it(project):

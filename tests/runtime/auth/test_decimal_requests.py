@@ -1,9 +1,16 @@
 """Decimals in requests, responses and the OpenAPI document."""
 
+from types import SimpleNamespace
+
 import pytest
+import trio
 from openapi_spec_validator import validate
 
+from somart import App, StandaloneEngine
+from somart.core.std.web import connections
+from somart.core.validation.dispatcher import Dispatcher
 from tests.runtime.auth.served_programs import Served
+from tests.support.programs import compile_text
 
 TILL = """
 cell type Line { price: Decimal, tip: Decimal?, weight: Float }
@@ -25,3 +32,25 @@ def test_requests_keep_all_digits(route):
     document = till.ask("GET", "/openapi.json").json
     validate(document)
     assert document["components"]["schemas"]["Line"]["properties"]["price"]["format"] == "decimal"
+
+
+PRICED = """cell Till {
+    memory { prices: List<Decimal> }
+    on priced(price: Decimal) [public] { prices.append(price) }
+    on listed() { prices.list |> map(price => "{price}") }
+}"""
+LONG = "0.10000000000000000010"
+
+
+def test_the_events_of_a_subscription_keep_all_digits():
+    with App(compile_text(PRICED), StandaloneEngine(None)) as app:
+        message = f'{{"event": "priced", "data": {LONG}}}'
+        trio.run(connections._handle, app, Dispatcher(app.spec), message)
+        assert app.call("Till", "listed", []) == [LONG]
+
+
+def test_the_signals_of_the_bus_keep_all_digits():
+    with App(compile_text(PRICED), StandaloneEngine(None)) as app:
+        signal = SimpleNamespace(name="priced", args=f"[{LONG}]")
+        links = connections._unprotected_links(app)
+        assert [*map(str, links.arguments("Till", signal))] == [LONG]

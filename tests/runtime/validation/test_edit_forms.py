@@ -314,3 +314,19 @@ def test_a_hidden_input_lets_a_box_of_a_map_be_unticked(sent, value):
     api = Service(route(body, "rights: Map<String, Bool>"))
     response = api.upload("/1", ("city", "Bern"), *(("rights[edit]", word) for word in sent))
     assert response.json["rights"] == {"edit": value}
+
+
+def test_a_kept_hash_is_not_hashed_again(caplog):
+    api = Service("""cell type Login { name: String, password: String }
+    cell A {
+        memory { logins: Map<Int, Login> }
+        on save(form: Form<Login>) [POST "/"] {
+            let login = bind_form(form, logins[1]).value ?? fail(422, "invalid")
+            logins.set(1, { ...login, password: hash_password(login.password) })
+        }
+        on admits() [GET "/"] { check_password("tulip", logins[1]?.password) }
+    }""")
+    assert api.upload("/", ("name", "ann"), ("password", "tulip")).status == 200
+    assert api.upload("/", ("name", "Ann"), ("password", "")).status == 500
+    assert "store the hash under another name" in caplog.text
+    assert api.ask("GET", "/").json == {"result": True}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import socket
 from pathlib import Path
 
 import pytest
@@ -186,3 +187,28 @@ def test_a_history_that_cannot_be_written_is_an_error(
     words = ["--nodes", "1", "--minutes", "0.1", "--calls", "1", "--history", str(tmp_path)]
     assert run_command(["simulate", str(CELLS / "counters.cell"), *words]) == 2
     assert f"--history: cannot write '{tmp_path}'" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_simulation_writes_no_file_and_opens_no_connection(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.setblocking(False)
+        (tmp_path / "app.cell").write_text(f"""cell Desk {{
+            memory {{ saved: Map<Int, Bool> }}
+            scale {{ replicas: 3, consistency: strong }}
+            on save(id: Int) [effects] {{
+                write_file("note.txt", "text")?
+                write_csv("rows.csv", [{{ id }}])?
+                saved.set(id, true)
+            }}
+            on connect() [effects] {{ link("127.0.0.1:{listener.getsockname()[1]}") }}
+        }}""")
+        words = ["--nodes", "3", "--minutes", "1", "--calls", "20", "--faults", "none", "--trace"]
+        assert run_command(["simulate", "app.cell", *words]) == 0
+        trace = capsys.readouterr().out
+        assert "save(" in trace
+        assert "`link` opens no connection in a simulation" in trace
+        with pytest.raises(BlockingIOError):
+            listener.accept()
+    assert [path.name for path in tmp_path.iterdir()] == ["app.cell"]

@@ -11,6 +11,7 @@ import unicodedata
 from base64 import b64encode
 from contextvars import ContextVar
 
+from ...base.lazy_pattern import lazy_pattern
 from ...context.call_context import UNDER_TEST
 
 COST, BLOCK, PARALLEL = 2**14, 8, 5
@@ -21,6 +22,8 @@ QUICK: ContextVar[bool] = ContextVar("somart_quick_hashes", default=False)
 
 SALT_BYTES = 16
 HASH_BYTES = 32
+
+_HASH = lazy_pattern(r"scrypt(\$[0-9]+){3}(\$[A-Za-z0-9+/]+=*){2}")
 
 NORMALIZED_CHARS = 1_024
 """Longer passwords are hashed as they are: normalization takes quadratic time at worst."""
@@ -35,6 +38,11 @@ def make_password_hash(password: str, salt: bytes) -> str:
     )
     texts = (b64encode(part).decode("ascii") for part in (salt, key))
     return "$".join(("scrypt", str(cost), str(BLOCK), str(PARALLEL), *texts))
+
+
+def is_password_hash(text: str) -> bool:
+    """Return whether a text is a result of `make_password_hash`."""
+    return _HASH.fullmatch(text) is not None
 
 
 def encoded(password: str) -> bytes:

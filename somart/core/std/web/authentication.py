@@ -98,6 +98,11 @@ def sign_out(*args: Value) -> None:
 async def hash_password(password: Value, *_: Value) -> str:
     """Return a salted hash of a password, suitable for storage."""
     _require_text(password, "hash_password(password)")
+    if passwords.is_password_hash(password):  # hashing it again would lock its user out
+        raise type_error(
+            "hash_password(password) got a password hash, such as the stored one that `bind_form`"
+            " keeps for an empty field: store the hash under another name than the form's field"
+        )
     _note(_PASSWORD)
     salt = b64decode(observe("hash_password", _salt))
     return await _in_thread(passwords.make_password_hash, password, salt)

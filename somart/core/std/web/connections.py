@@ -21,7 +21,7 @@ from ...context.external_effects import begin_effect
 from ...errors import SomaError, type_error
 from ...executor.app import current_app
 from ...txn.transaction import CURRENT, check_final, reject_in_dry_run
-from ...values.json_codec import parse_if_json
+from ...values.json_codec import keeping_digits, parse_if_json
 from ...values.string_format import text
 from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
@@ -29,6 +29,7 @@ from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 if TYPE_CHECKING:
     from ...bus.program_links import Links
     from ...executor.app import App
+    from ...validation.dispatcher import Dispatcher
 
 _FIRST_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS = 0.1, 5.0
 
@@ -141,12 +142,20 @@ async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
 
 async def _listen(app: App, socket: WebSocket) -> None:
     """Call a handler for each message. The feed is anonymous, and errors keep it open."""
-    from ...validation.dispatcher import Dispatcher, Principal
-    from ...validation.handler_signature import ValidationError
+    from ...validation.dispatcher import Dispatcher
 
     dispatcher = Dispatcher(app.spec)
     async with socket.stream, aclosing(socket.messages()) as messages:
         async for message in messages:
+            await _handle(app, dispatcher, message)
+
+
+async def _handle(app: App, dispatcher: Dispatcher, message: str) -> None:
+    from ...validation.dispatcher import Principal
+    from ...validation.handler_signature import ValidationError
+
+    try:
+        with keeping_digits():
             value = parse_if_json(message)
             is_event = type(value) is dict and type(value.get("event")) is str
             name, data = (value["event"], value.get("data")) if is_event else ("ws", message)
@@ -154,11 +163,11 @@ async def _listen(app: App, socket: WebSocket) -> None:
                 cell = dispatcher.find(name, any_cell=True)
             except SomaError:
                 _note(f"[bus] no handler for '{printable(name)}'{_visibility_hint(app, name)}")
-                continue
-            try:
-                await app.invoke(cell, name, dispatcher.admit(cell, name, Principal(), [data]), BUS)
-            except (SomaError, ValidationError) as error:
-                _note(f"[bus] error in '{name}': {printable(str(error))}")
+                return
+            args = dispatcher.admit(cell, name, Principal(), [data])
+        await app.invoke(cell, name, args, BUS)
+    except (SomaError, ValidationError) as error:
+        _note(f"[bus] error in '{name}': {printable(str(error))}")
 
 
 def _visibility_hint(app: App, name: str) -> str:
