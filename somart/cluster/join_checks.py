@@ -14,7 +14,7 @@ from ..core.errors import SomaError
 from ..core.node.single_node import REMOVE_SEEDS, replicas_of
 from .data_preflight import DataPreflight
 from .eventual.standalone_import import quarantine_database
-from .seed_probe import seeds_in_a_cluster
+from .seed_probe import probe_seeds
 
 if TYPE_CHECKING:
     from ..core.node.options import ServeOptions
@@ -39,7 +39,7 @@ def has_peers(spec: ProgramSpec, options: ServeOptions) -> bool:
 def resolve_seeds(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
     """Return options with which a first seed tries to join the others, unless it has data.
 
-    Standalone or restored data founds a cluster, unless a seed replies that it has one.
+    Standalone or restored data founds a cluster only if every seed replies that it has none.
     `other_seeds` remains only if the node waits for all replies. Raises BootError.
     """
     cluster, folder = options.cluster, options.data
@@ -50,7 +50,15 @@ def resolve_seeds(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
     brought = DataPreflight(spec, folder)
     if not brought.total:
         return replace(cluster, join=cluster.other_seeds, local_data="ask")
-    members = seeds_in_a_cluster(cluster)
+    replies = probe_seeds(cluster)
+    members = [seed for seed in cluster.other_seeds if replies.get(seed)]
+    silent = [seed for seed in cluster.other_seeds if seed not in replies]
+    if silent and not members:
+        raise BootError(
+            f"this node has existing data, {brought}, and cannot tell whether a cluster exists at "
+            f"{', '.join(silent)}: start or repair those seeds first, or, only if no node of an "
+            f"earlier cluster can return, start this node once with SOMA_SEEDS={cluster.own_seed}"
+        )
     if members and cluster.local_data == "ask":
         raise BootError(
             f"a cluster is running at {', '.join(members)}, and this node has existing data, "
@@ -69,7 +77,13 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
     if options.cluster.join:
         _validate_data(spec, options, log)
     brought = DataPreflight(spec, options.data, counted=False)
-    if brought.never_admitted:  # never admitted, so it may found its own cluster
+    if brought.never_admitted:
+        if not options.cluster.own_seed:  # the cluster that it was to join may well exist
+            raise BootError(
+                "this node was told to join a cluster, which has not admitted it yet: start it "
+                "with --join or its seeds again. To found a new cluster instead, start it once "
+                f"with only its own address as a seed, as in SOMA_SEEDS=localhost:{options.port}"
+            )
         brought.forget_cluster()
     _validate_scale(spec, brought, log)
     if brought.member and replicas_of(spec) <= 1:  # with more, the compiler has checked this

@@ -19,9 +19,11 @@ from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.messages import Message, Status
 from ..core.protocols.wire.transport_security import BusSecurity, bus_security_of
 
+_REDIAL_SECONDS = 0.2
 
-def seeds_in_a_cluster(cluster: ClusterOptions) -> list[str]:
-    """Return the other seeds that reply, within the time of a handshake, that they have a cluster.
+
+def probe_seeds(cluster: ClusterOptions) -> dict[str, bool]:
+    """Return whether each of the other seeds that reply within a handshake's time has a cluster.
 
     It blocks, like the other checks that precede the opening of the data directory.
     """
@@ -29,25 +31,28 @@ def seeds_in_a_cluster(cluster: ClusterOptions) -> list[str]:
         return thread.submit(trio.run, _probe_all, cluster).result()
 
 
-async def _probe_all(cluster: ClusterOptions) -> list[str]:
-    """Query the other seeds concurrently, and return those that have a cluster."""
+async def _probe_all(cluster: ClusterOptions) -> dict[str, bool]:
+    """Query the other seeds concurrently. They may be starting at the same time as this node."""
     protection = bus_security_of(cluster)
-    members: set[str] = set()
+    replies: dict[str, bool] = {}
 
     async def probe(seed: str) -> None:
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
-            if any(isinstance(reply, Status) and _has_cluster(reply) for reply, _ in batch):
-                members.add(seed)
+            for reply, _ in batch:
+                if isinstance(reply, Status):
+                    replies[seed] = _has_cluster(reply)
 
-        with suppress(LinkError):
-            channel = await _connect(seed, protection, cluster.config)
-            await channel.run(receive)
+        while seed not in replies and not any(replies.values()):
+            with suppress(LinkError):
+                channel = await _connect(seed, protection, cluster.config)
+                await channel.run(receive)
+            await trio.sleep(_REDIAL_SECONDS)
 
     with trio.move_on_after(cluster.config.handshake_ms / 1000):
         async with trio.open_nursery() as nursery:
             for seed in cluster.other_seeds:
                 nursery.start_soon(probe, seed)
-    return [seed for seed in cluster.other_seeds if seed in members]
+    return replies
 
 
 async def _connect(seed: str, protection: BusSecurity, config: ClusterConfig) -> Channel:

@@ -132,12 +132,26 @@ def test_the_way_out_founds_a_cluster_that_needs_no_seed_again(deployed):
         assert first.status()["cluster"] == name
 
 
-@pytest.mark.parametrize("is_second_running", [False, True])
-def test_restored_data_founds_a_cluster_without_the_other_seeds(
-    deployed, tmp_path, is_second_running
-):
+def test_a_node_that_was_to_join_founds_a_cluster_only_if_it_is_told_to(deployed):
     with deployed("compose") as cluster:
-        first, original = cluster.nodes[0], cluster.add()
+        node = cluster.nodes[1]
+        node.start()
+        wait_until(lambda: "cannot link" in node.log, "it dials its seeds")
+        node.kill()
+        node.environment = {}
+        node.start()
+        assert node.process.wait(30) == 1
+        assert f"SOMA_SEEDS=localhost:{node.port}" in node.log
+        node.environment = {"SOMA_SEEDS": f"localhost:{node.port}"}
+        node.start()
+        node.wait_ready()
+
+
+@pytest.mark.parametrize("way_out", ["start the seeds", soak("name only itself")])
+def test_restored_data_founds_a_cluster_only_if_no_seed_can_have_one(deployed, tmp_path, way_out):
+    with deployed("compose") as cluster:
+        first, second, third = cluster.nodes
+        original = cluster.add()
         original.start()
         original.wait_ready()
         sell(original)
@@ -145,9 +159,16 @@ def test_restored_data_founds_a_cluster_without_the_other_seeds(
         assert run_command(["backup", address_of(original), "-o", backup]) == 0
         original.kill()
         assert run_command(["restore", backup, "--data", str(first.data)]) == 0
-        if is_second_running:
-            cluster.nodes[1].start()
-            wait_until(lambda: "cannot link" in cluster.nodes[1].log, "the empty seed is dialling")
+        second.start()
+        wait_until(lambda: "cannot link" in second.log, "the empty seed is dialling")
+        first.start()
+        assert first.process.wait(30) == 1
+        assert f"whether a cluster exists at {address_of(third)}:" in first.log
+        if way_out == "start the seeds":
+            third.start()
+            wait_until(lambda: "cannot link" in third.log, "the last seed is dialling")
+        else:
+            first.environment = {"SOMA_SEEDS": address_of(first)}
         first.start()
         wait_until(lambda: has_the_sale(first), "the restored node serves")
 
