@@ -6,9 +6,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
 from itertools import islice
+from typing import cast
 
 from ..base import limits
-from ..errors import FAILURES
+from ..errors import FAILURES, SomaError
 from ..model.query import (
     ALWAYS,
     Clauses,
@@ -27,6 +28,7 @@ from ..storage.cursor import Cursor, Group, Row
 from ..storage.fetching import gather
 from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import ALL
+from ..storage.listed_cursor import ListedCursor, can_rows_move
 from ..storage.narrowing import Substrings
 from ..txn import preempt
 from ..txn.slots.prepared_queries import PreparedQuery, PreparedRoute
@@ -171,6 +173,8 @@ class Execution:
                     stream = stream or Window(await self._open(self._ranges()), skip=delivered)
                     page = await stream.read(most)
                 except IndexUnusable:
+                    if delivered and self.pause is not None:  # other rows may precede them by now
+                        raise SomaError("the query's index has become unusable") from None
                     stream = None
                     self._next_route()
                 else:
@@ -243,6 +247,8 @@ class Execution:
         has_keys = route.searches_one_range and not self._is_fallback
         if has_keys or (route.searches and not is_fetched):
             return await self._search(route, ranges)
+        if self._lists_keys(ranges):  # a row may have changed since its key was listed
+            ranges = ranges._replace(exact=False)
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
         filters = [] if ranges.exact else self._filters()
@@ -256,6 +262,16 @@ class Execution:
             await stream.fill(1)  # even an empty page fails if the index has unusable values
         sorts = [SortStage(self._sort_keys())] if route.needs_sort else []
         return await through(stream, [*sorts, *self._tail])
+
+    def _lists_keys(self, ranges: Ranges) -> bool:
+        """Return whether updates between the pages could make a cursor miss or repeat a row."""
+        return self.pause is not None and not self._table.log and can_rows_move(ranges.parts)
+
+    def _cursor(self, route: PreparedRoute, ranges: Ranges, has_values: bool) -> Cursor:
+        if not self._lists_keys(ranges):
+            return route.cursor(ranges, has_values)
+        keys = route.cursor(ranges, values=False)
+        return cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
 
     def _is_untyped(self) -> bool:
         columns = (column for clause in self._plan.clauses for column, _ in clause)
@@ -279,7 +295,7 @@ class Execution:
             if is_plain and self.pause is None:
                 return self._beside_joins(self._local_scan(), ranges)
         has_values = values or bool(policy and policy.needs_values())
-        cursor = route.cursor(ranges, has_values)
+        cursor = self._cursor(route, ranges, has_values)
         next_rows: ReadRows
         if self.caller_race and self.pause is None:
             # Where a range is read whole, no short page can show that most rows are hidden.

@@ -1,0 +1,61 @@
+"""A cursor for a read that outlasts its transaction, such as a download (design/bulk.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from .cursor import Cursor, Row
+from .fetching import gather
+from .index_ranges import IndexRange
+from .indexes import IndexColumn
+from .interface import KeyRange, Reader, TableHandle
+from .rows import Key
+
+
+def can_rows_move(ranges: Sequence[IndexRange | KeyRange]) -> bool:
+    """Return whether an update can give a row another position within some ranges."""
+    for part in ranges:
+        if isinstance(part, IndexRange):
+            # A row that changes a fixed column leaves its range, but may enter another one.
+            ordering = part.index.columns[part.fixed if len(ranges) == 1 else 0 :]
+            if not all(map(_is_of_key, ordering)):
+                return True
+    return False
+
+
+def _is_of_key(column: IndexColumn) -> bool:
+    return column.spec.has("key")
+
+
+class ListedCursor:
+    """Takes all keys of a `Cursor` in one read, and then looks up their rows page by page.
+
+    A row that is updated meanwhile is returned once, at its old position, and may no longer be in
+    the ranges. Reads can be repeated after `NotFetched`.
+    """
+
+    def __init__(self, reader: Reader, table: TableHandle, keys: Cursor) -> None:
+        self._get = partial(reader.get, table)
+        self._cursor = keys
+        self._keys: list[Key] = []
+        self._position = 0
+        self._rows: list[Row] = []
+
+    @property
+    def done(self) -> bool:
+        """Whether it is known that no rows are left."""
+        return self._cursor.done and self._position == len(self._keys) and not self._rows
+
+    def read(self, most: int | None = None) -> list[Row]:
+        """Return the next `most` rows that still exist, or all. Only the last result is shorter."""
+        if not self._cursor.done:
+            self._keys = [key for key, _ in self._cursor.read()]
+        most = most or len(self._keys)
+        while keys := self._keys[self._position : self._position + most - len(self._rows)]:
+            entries = gather([partial(self._get, key) for key in keys])
+            self._rows += [row for row in zip(keys, entries, strict=True) if row[1] is not None]
+            self._position += len(keys)
+        page = self._rows[:most]
+        del self._rows[:most]
+        return page
