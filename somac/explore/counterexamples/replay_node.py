@@ -27,7 +27,7 @@ from somart.core.model.program_spec import TimerInfo
 from somart.core.schema.start import check_schema_once
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.cell import Cell
-from somart.core.txn.outbox.job_outbox import Job, job_entry
+from somart.core.txn.outbox.job_outbox import FAILURE, Job, job_entry
 from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import ProgramSpec, served_cell
 from somart.core.txn.transaction import CURRENT
@@ -241,21 +241,25 @@ class ReplayNode:
                 return result is ClaimResult.CLAIMED
             if isinstance(result, Delayed):
                 self._stubs.advance(result.until)
-            elif not await self._fails_once(result.ahead):
+            elif not await self._gives_up(result.ahead):
                 return False
 
-    async def _fails_once(self, ref: JobRef) -> bool:
-        """Make the first attempt of a job fail, so that later jobs overtake its retry.
+    async def _gives_up(self, ref: JobRef) -> bool:
+        """Make the last attempt of a job fail, so that later jobs may overtake it.
 
         Return whether that has worked.
         """
         job = dict(self.jobs.pending()).get(ref)
-        if job is None or job.tried or not await self._may_start(ref):
+        if job is None or not job.policy.tries:
+            return False
+        # The attempts before it would fail in the same way.
+        await self._replace(ref, replace(job, tried=job.policy.tries - 1))
+        if not await self._may_start(ref):
             return False
         self._stubs.begin_step((), ())
         await self._attempt(ref, job, TraceEvent(), is_outside(self.app, job))
-        retry = dict(self.jobs.pending()).get(ref)
-        return retry is not None and retry.stage == job.stage and retry.tried > 0
+        row = self.app.engine.hints().get(*ref)
+        return row is not None and (row.value["stopped"] or row.value["stage"] == FAILURE)
 
     async def _attempt(self, ref: JobRef, job: Job, event: TraceEvent, is_lost: bool) -> None:
         """Run an attempt of a claimed job. With `is_lost`, it runs but its response is lost."""

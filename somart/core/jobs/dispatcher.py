@@ -432,7 +432,8 @@ class JobDispatcher:
         now, (ahead, until) = self._now(), verdict
         self._feeds[ahead.table].admit(ahead.key)
         self._end(ref, now + limits.SLOT_RECHECK_MS)
-        if until is not None:
+        # The job ahead may itself wait for a retry, which can take hours.
+        if until := until or self._queue.postponed_until(ahead):
             self._queue.postpone(ref, until)
 
     async def _run_job(self, outbox: OutboxSelection, claim: Claim) -> None:

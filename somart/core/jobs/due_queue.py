@@ -139,8 +139,8 @@ class JobQueue(Generic[Position]):
         """For each pool, a heap of the groups that may have a job to start."""
         self._later: list[tuple[int, int, Hashable]] = []
         """A heap of the times at which to recheck groups."""
-        self._postponed: dict[Hashable, dict[Position, None]] = {}
-        """For each group, the jobs that `postpone` has returned to `_future`."""
+        self._postponed: dict[Hashable, dict[Position, int]] = {}
+        """For each group, the jobs that `postpone` has returned to `_future`, and until when."""
         self._count = 0
         self._pools: Counter[Hashable] = Counter()
         self._capacities: dict[Hashable, int] = {}
@@ -408,8 +408,14 @@ class JobQueue(Generic[Position]):
             if self._is_current(item):
                 self._waiting[item[2]].rank = None
                 heappush(self._future, (until, *item[1:]))
-                self._postponed.setdefault(name, {})[item[2]] = None
+                self._postponed.setdefault(name, {})[item[2]] = until
         self._offer(name)
+
+    def postponed_until(self, position: Position) -> int | None:
+        """Return the time for which a job waits after `postpone`, or None if it does not."""
+        if (entry := self._waiting.get(position)) is None:
+            return None
+        return self._postponed.get(entry.schedule.concurrency_key, {}).get(position)
 
     def _forget_postponed(self, position: Position, entry: _Entry) -> None:
         name = entry.schedule.concurrency_key

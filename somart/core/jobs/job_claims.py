@@ -11,7 +11,8 @@ from ..executor.job_binding import is_outside
 from ..storage.fetching import gather
 from ..storage.hints import hinted
 from ..txn.outbox.job_order import PositionReader
-from ..txn.outbox.job_ranks import POSITION
+from ..txn.outbox.job_outbox import decode_job
+from ..txn.outbox.job_ranks import POSITION, order_position
 from ..txn.outbox.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT, prefetch
 from .outbox_feed import JobRef
@@ -92,12 +93,21 @@ def _jobs_ahead(
     No transaction is needed, because the jobs ahead of a job have committed before it.
     """
     entries = zip(refs, gather(partial(reader.get, *ref) for ref in refs), strict=True)
-    positions = {ref: row.value[POSITION] for ref, row in entries if row and POSITION in row.value}
+    positions = {ref: position for ref, row in entries if row and (position := _position_of(row))}
     order = PositionReader(reader, outboxes)
     rows = gather(partial(order.last_before, position) for position in positions.values())
     for table in order.truncated:
         outboxes[table].warn_of_order()
     return {ref: JobRef(*row) for ref, row in zip(positions, rows, strict=True) if row}
+
+
+def _position_of(row: TableEntry) -> str:
+    """Return the position of a job that waits for those ahead of it, or else ""."""
+    if POSITION in row.value:
+        return str(row.value[POSITION])
+    job = decode_job(row.value)
+    # It holds back no others until it has failed, but it follows all that have the same place.
+    return order_position(job.order_key, job.place, "~") if job.is_serial else ""
 
 
 def _behind(outbox: OutboxSelection, ahead: JobRef, is_serial: bool, now: int) -> Behind | None:
@@ -135,7 +145,7 @@ def _claim(
         return now + limits.SLOT_RECHECK_MS
     is_serial = schedule.at_once == 1
     behind = ahead and _behind(outboxes[ahead.table], ahead, is_serial, now)
-    if behind and job.is_ordered:
+    if behind and (job.is_ordered or job.is_serial):
         return behind
     if schedule.rate and (free := ledger.take_rate(job.by, schedule.rate, schedule.per, now)) > now:
         return free

@@ -15,7 +15,6 @@ from ..executor.workflow_jobs import pause_switch
 from ..storage.hints import hinted
 from ..storage.rows import TableEntry
 from ..txn.outbox.job_outbox import Job, decode_job, job_entry
-from ..txn.outbox.job_ranks import PER_MILLISECOND
 from ..txn.transaction import CURRENT
 from .attempt_ledger import AttemptLedger
 from .due_queue import JobSchedule
@@ -239,10 +238,10 @@ class OutboxSelection:
 
 
 def _order_of(job: Job) -> tuple[int, int] | None:
-    """Return the place of a job with limits in this node's queue. A retry has none."""
+    """Return the place of a job with limits in this node's queue. Only a serial retry has one."""
     if job.is_ordered:
         return job.sequence, 0
-    return None if job.tried else ((job.due or job.made) * PER_MILLISECOND, job.made)
+    return None if job.tried else (job.place, job.made)
 
 
 def pool_of(job: Job) -> str:

@@ -40,6 +40,15 @@ def test_jobs_overtake_each_other_only_as_a_node_lets_them(limit, status):
     assert bool(result.trace) == (status == "fail")
 
 
+def test_no_job_overtakes_a_retry():
+    result = finding(
+        """rule "r" n.len < 2  on go() { later _a() [by "k"]  later _b() [by "k"] }
+        on _a() { require n.has("b") else 503 "not yet"  n.set("a", 1) }
+        on _b() { n.set("b", 1) }"""
+    )
+    assert (result.status, UNCONFIRMED in result.sentence) == ("warning", True)
+
+
 VIOLATED = {
     "of changes": (
         'rule "r" for old -> new in n { old == () }  on put(x: Int) { n.set("a", x) }',
@@ -62,13 +71,7 @@ VIOLATED = {
         on _put(id: String) { n.set(id, 1) }""",
         "",
     ),
-    "past a retry": (
-        """rule "r" n.len < 2  on go() { later _a() [by "k"]  later _b() [by "k"] }
-        on _a() { require n.has("b") else 503 "not yet"  n.set("a", 1) }
-        on _b() { n.set("b", 1) }""",
-        "",
-    ),
-    "past an outside job that fails once": (
+    "past an outside job that gives up": (
         """rule "r" !n.has("b") || n.has("a")  on go() { later a() [by "k"]  later _b() [by "k"] }
         on a() [outside] { 1 }  on a_done(result: Any) { n.set("a", 1) }
         on _b() { n.set("b", 1) }""",

@@ -44,6 +44,8 @@ cell A {
     }
     on urgent(key: String, id: String) { later closed(id) [by key, priority 1] }
     on delayed(key: String, id: String) { later closed(id) [by key, in 1min] }
+    on patient(key: String, id: String) { later closed(id) [by key, pause 10min..10min] }
+    on hopeless(key: String, id: String) { later closed(id) [by key, tries 1] }
     on several(key: String, id: String) { later closed(id) [by key, at_once 3] }
     on elsewhere(key: String, id: String) { B.forward(key, id) }
     on fan(keys: List<String>, id: String) { for key in keys { later closed(key + id) [by key] } }
@@ -150,6 +152,7 @@ def test_order_survives_concurrent_clients_skewed_clocks_and_crashes(receiver, s
         for call in range(6):
             key = rng.choice(keys)
             ids = [f"{key}{number}.{call}.{n}{rng.choice('oc')}" for n in range(rng.randint(1, 4))]
+            receiver.failing.update(id for id in ids if rng.random() < 0.2)
             await nodes.call(rng.choice("abc"), "submit", key, ids, rng.choice([0, 0, 200]))
 
     async def script(nodes):
@@ -211,7 +214,7 @@ def test_a_transaction_with_too_many_keys_keeps_its_place(receiver, monkeypatch)
     assert receiver.of("k") == ["k0", "k1", "k2", "k3"]
 
 
-def test_only_retries_priorities_and_delays_change_the_order(receiver):
+def test_only_priorities_and_delays_change_the_order(receiver):
     async def script(nodes):
         receiver.failing, receiver.seconds = {"k1"}, 5
         await nodes.call("a", "submit", "k", ["k0", "k1", "k2", "k3"], 0)
@@ -222,8 +225,45 @@ def test_only_retries_priorities_and_delays_change_the_order(receiver):
         await nodes.call("b", "urgent", "k", "k urgent")
         await nodes.call("c", "stop", "k3")
         await nodes.drain()
-        expected = ["k0", "k urgent", "k1", "k2", "k4", "k5", "k1", "k delayed"]
+        expected = ["k0", "k urgent", "k1", "k1", "k2", "k4", "k5", "k delayed"]
         assert receiver.attempts == expected
+
+    on_stateless_nodes(script)
+
+
+def test_a_delayed_job_neither_overtakes_a_retry_nor_loses_its_own_place(receiver):
+    async def script(nodes):
+        receiver.failing = {"k0", "k1"}
+        await nodes.call("a", "patient", "k", "k0")
+        await nodes.call("b", "delayed", "k", "k1")
+        await trio.sleep(90)
+        await nodes.call("c", "submit", "k", ["k2"], 0)
+        await trio.sleep(600)
+        await nodes.drain()
+        assert receiver.attempts == ["k0", "k0", "k1", "k1", "k2"]
+
+    on_stateless_nodes(script)
+
+
+def test_a_retry_holds_back_only_its_key_and_the_waiting_jobs_are_rarely_checked(
+    receiver, monkeypatch
+):
+    claims, claim_jobs = [], dispatcher.claim_jobs
+    monkeypatch.setattr(dispatcher, "claim_jobs", lambda *a: claims.append(a) or claim_jobs(*a))
+
+    async def script(nodes):
+        receiver.failing = {"k0", "j0"}
+        await nodes.call("a", "patient", "k", "k0")
+        for number in range(1, 5):
+            await trio.sleep(5)
+            await nodes.call("b", "submit", "k", [f"k{number}"], 0)
+        await nodes.call("a", "hopeless", "j", "j0")
+        await nodes.call("a", "submit", "j", ["j1"], 0)
+        await trio.sleep(60)
+        assert receiver.attempts == ["k0", "j0", "j1"]
+        assert len(claims) < 50
+        await trio.sleep(600)
+        assert receiver.of("k") == ["k0", "k1", "k2", "k3", "k4"]
 
     on_stateless_nodes(script)
 
@@ -304,7 +344,7 @@ def test_jobs_of_version_0_4_run_before_newer_ones(receiver):
 def test_an_embedded_cluster_keeps_the_order_through_a_failover(receiver, consistency):
     stage = Stage(program(f"scale {{ replicas: 3, consistency: {consistency} }}"), 3, seed=4)
     ids = [f"k{number}{'oc'[number % 2]}" for number in range(15)]
-    receiver.seconds = 1
+    receiver.seconds, receiver.failing = 1, {ids[2], ids[12]}
 
     async def script(stage):
         await stage.until(

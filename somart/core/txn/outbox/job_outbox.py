@@ -110,8 +110,8 @@ class Job:
     * `audience`: the fields of its `JobAudience`. Version 0.3 ignores and drops them.
     * `rejected`: whether all attempts so far are known to have had no effect. Version 0.3 drops it,
       so the outcome of its attempts is unknown.
-    * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or an attempt has
-      failed. Version 0.4 drops it.
+    * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or has lost
+      its place. Version 0.4 drops it.
     * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
     """
 
@@ -196,6 +196,16 @@ class Job:
         return self.sequence > 0 and self.is_limited and not self.stopped
 
     @property
+    def is_serial(self) -> bool:
+        """Whether it must end, with all its retries, before the next job of its `order_key`."""
+        return self.is_limited and self.policy.at_once == 1
+
+    @property
+    def place(self) -> int:
+        """Its sequence number. A delayed job has none, and queues at its due time."""
+        return self.sequence or (self.due or self.made) * PER_MILLISECOND
+
+    @property
     def order_key(self) -> str:
         """What the jobs that start in commit order have in common."""
         return key_digest(ascii((self.by, self.policy.priority, self.fair)), 12)
@@ -264,7 +274,8 @@ class Job:
             error = f"`retry_in` takes a duration, got {excerpt(chosen)}; {error}"
         delay, error = int(min(retry_after, limits.RETRY_DELAY_MS)), error[: limits.STORED_ERROR]
         due = now + max(backoff, delay)
-        job = replace(self, tried=self.tried + 1, crashes=0, sequence=0)
+        sequence = self.place if self.is_serial else 0
+        job = replace(self, tried=self.tried + 1, crashes=0, sequence=sequence)
         return replace(job, error=error, due=due, delay=delay)
 
     def withdrawn(self, why: Mapping[str, Value], now: int) -> Job:
