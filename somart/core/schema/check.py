@@ -353,8 +353,10 @@ class SchemaCheck:
             after = record.followed_by(self.schema, self._digest, verdict.unsettled, warnings)
             for last in record.schemas[:1]:
                 self._forget_validations(table, last)
-                if not is_shared(table):
-                    Lifetimes(self._app, table).plan(last, self.schema)
+                # A shorter `ttl` waits for the completion, but under a longer one, rows would be
+                # lost meanwhile.
+                lifetimes = Lifetimes(self._app, table)
+                lifetimes.plan(last, self.schema, only_extensions=is_shared(table))
                 if not self.is_shared:
                     BeforeInit(self._app).record(last)
             if to_json(after) != before or not (digest or "").startswith(self._mark):

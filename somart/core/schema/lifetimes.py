@@ -43,8 +43,11 @@ class Lifetimes:
         slots = (getattr(one, "local", one) for one in bound)
         self._slots = {one.name: one for slot in slots for one in (slot.table, slot.log)}
 
-    def plan(self, old: Schema, new: Schema) -> None:
-        """Note the slots whose lifetime has changed, or was not recorded."""
+    def plan(self, old: Schema, new: Schema, only_extensions: bool = False) -> None:
+        """Note the slots whose lifetime has changed, or was not recorded.
+
+        With `only_extensions`, no row will expire earlier, so the old version may keep running.
+        """
         pending, is_known = self._pending(), old.rules is not None
         for name, table in self._slots.items():
             was, now = (one.tables.get(name.removesuffix("#log")) for one in (old, new))
@@ -52,7 +55,11 @@ class Lifetimes:
                 continue
             if is_known and was.ttl == now.ttl and was.expires_existing >= now.expires_existing:
                 continue
-            work = {"ttl": now.ttl, "shortens": now.expires_existing, "known": is_known}
+            is_longer = was.ttl is not None and (now.ttl is None or now.ttl > was.ttl)
+            if only_extensions and not is_longer:
+                continue
+            shortens = now.expires_existing and not only_extensions
+            work = {"ttl": now.ttl, "shortens": shortens, "known": is_known}
             pending[name] = work | {"time": self._app.engine.clock(), "after": None}
         if pending:
             self._store(pending)
