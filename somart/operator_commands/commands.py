@@ -145,10 +145,14 @@ def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
         "The stopped node's data directory: keep its sessions, and continue its ids.",
         "path",
     ),
+    flag("rewind_sequences", "Let adopted SQL sequences continue from where the backup has them."),
 )
 def _restore(given: SimpleNamespace, launcher: Launcher) -> int:
+    from .adopted_sequences import reject_sequences
     from .backup import restore_data, restore_into_database
 
+    if not given.rewind_sequences:
+        reject_sequences(given.file)
     if given.data is not None and given.database is None:
         if given.moved_from is not None:
             raise UsageError("needs --database; to move a data directory, copy it", "--moved-from")

@@ -8,6 +8,9 @@ from somart import SomaError
 from somart.embedded import open_app
 from tests.runtime.imports.adopted_projects import create_project, execute, exported
 from tests.runtime.imports.import_service import Service
+from tests.support.commands import call_soma
+from tests.support.nodes import ServedNode
+from tests.support.ports import free_port
 from tests.support.postgres import database_name
 
 pytestmark = pytest.mark.slow
@@ -192,3 +195,17 @@ def test_an_indented_json_array_is_one_error(tmp_path):
     (tmp_path / "old.json").write_text('\n[\n  {"code": "US"}\n]\n')
     with pytest.raises(SomaError, match="this is a JSON array, not JSON Lines"):
         shop.load(tmp_path / "old.json")
+
+
+def test_a_restore_rewinds_a_sequence_only_if_it_is_told_to(database_url, tmp_path, capsys):
+    execute(database_url, "create sequence bills start 70; create table t (id int primary key)")
+    folder, backup = tmp_path / "app", tmp_path / "backup"
+    create_project(database_url, folder, capsys)
+    call_soma("import", folder, database_url).check()
+    options = "--data", str(folder / ".soma_data"), "-p", str(free_port())
+    with ServedNode(tmp_path, "a", "", *options, program=folder / "main.cell") as node:
+        call_soma("backup", node.wait_ready().address, "-o", backup).check()
+    for target in (["--database", database_url], ["--data", tmp_path / "restored"]):
+        done = call_soma("restore", backup, *target)
+        assert (done.code, "Main.sequence_bills" in done.err) == (2, True)
+    call_soma("restore", backup, *target, "--rewind-sequences").check()
