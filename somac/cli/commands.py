@@ -673,6 +673,12 @@ _IgnoreHistory = Annotated[
 _UseHistory = Annotated[
     bool, typer.Option("--use-history", help="Use history even if related slots have none.")
 ]
+_SameTenant = Annotated[
+    bool, typer.Option("--same-tenant", help="Confirm that no new tenant has taken the key.")
+]
+_NewIds = Annotated[
+    bool, typer.Option("--new-ids", help="Recover backfilled rows under newly drawn keys.")
+]
 _DateFormat = Annotated[
     list[str] | None, _text("[COLUMN=]FORMAT", "How dates are written, such as %d/%m/%Y.")
 ]
@@ -704,6 +710,8 @@ def import_data(
     tenant: Annotated[str, _text("KEY", "Recover all rows of a tenant from a backup.")] = "",
     ignore_history: _IgnoreHistory = False,
     use_history: _UseHistory = False,
+    same_tenant: _SameTenant = False,
+    new_ids: _NewIds = False,
     state: Annotated[str, _text("[MACHINE=]COLUMN", "The column of the entities' states.")] = "",
     field: Annotated[list[str] | None, _text("FIELD=COLUMN", "Read a field from a column.")] = None,
     query: Annotated[str, _text("SQL", "What to read from SQLite or PostgreSQL.")] = "",
@@ -751,6 +759,8 @@ def import_data(
         tenant=tenant,
         ignores_history=ignore_history,
         uses_history=use_history,
+        is_same_tenant=same_tenant,
+        accepts_new_ids=new_ids,
         skips_migrations=skip_migrations,
         file_dir=file_dir,
     )

@@ -33,6 +33,8 @@ class ImportOptions:
     tenant: str = ""
     ignores_history: bool = False
     uses_history: bool = False
+    is_same_tenant: bool = False
+    accepts_new_ids: bool = False
     skips_migrations: bool = False
     file_dir: Path | None = None
     record: Path | None = None

@@ -98,8 +98,7 @@ async def _migrate(app: App) -> None:
             if migration.backfills and number > fence.done:
                 print_stderr(
                     f"warning: the backfill of migration {number} of {cell.cell.soma_name} runs on"
-                    " the copy: if it draws ids, UUIDs or times, they differ from the service's,"
-                    " and each recovery adds another copy of any rows that it creates under them"
+                    " the copy: if it draws ids, UUIDs or times, they differ from the service's"
                 )
     await check_schema_once(app, lambda _line: None)
     suspect_stored_rows(app, is_copy=True)

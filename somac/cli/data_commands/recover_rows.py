@@ -27,6 +27,7 @@ from ...data.recovery.copied_tables import CopiedTable, copied_tables, key_text,
 from ...data.recovery.history_overlay import HistoryOverlay
 from ...data.recovery.missing_parents import missing_parent_remedies
 from ...data.recovery.recovery import Recovery
+from ...data.recovery.reused_keys import reject_drawn_keys, reject_taken_tenants
 from ...data.recovery.selection import select_rows
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
@@ -96,6 +97,10 @@ def _recover(
                 overlay = HistoryOverlay(app, send, _warn, has_older_rows=bool(options.tenant))
                 overlay.apply(all_tables, recovery.node)
             tables = trio.run(select_rows, app, unit.program, all_tables, options, _warn)
+            if not options.accepts_new_ids:
+                reject_drawn_keys(app, tables)
+            if not options.is_same_tenant:
+                reject_taken_tenants(app, unit.program, all_tables, options, send)
             links = trio.run(nullable_links, app, tables)
         _extract_files(backup, key, tables, files)
         with progress("recovering"):

@@ -35,7 +35,7 @@ async def select_rows(
     warn: Callable[[str], None],
 ) -> list[CopiedTable]:
     """Return the tables of a copy that have selected rows, parents first. Raises SomaError."""
-    root = _named_table(program, tables, options.into)
+    root = named_table(program, tables, options.into)
     await root.select(app, await _row_test(app, root, options))
     linked = {root}
     if options.tenant and root.selected:
@@ -72,7 +72,8 @@ def _has_rows(app: App, table: TableHandle) -> bool:
     return bool(app.hints().keys(table, KeyRange(limit=1)))
 
 
-def _named_table(program: Program, tables: Sequence[CopiedTable], name: str) -> CopiedTable:
+def named_table(program: Program, tables: Sequence[CopiedTable], name: str) -> CopiedTable:
+    """Return the table that `--into` names, or else that of the tenants. Raises SomaError."""
     by_name = {table.name: table for table in tables}
     if not name:
         if tenants := declared_tenants(program, tables):

@@ -81,6 +81,16 @@ class TenantRows:
             linked |= added
         return linked
 
+    def tenants_of_selected(self) -> set[str]:
+        """Return the keys of the root that the selected rows of other tables name."""
+        return {
+            name
+            for table, links in self._links.items()
+            for path, parent, target in links
+            if parent is self._root and target == KEY
+            for name in _names(table, ".".join(path))
+        }
+
     def _children(self, parents: set[CopiedTable]) -> list[CopiedTable]:
         return [x for x in self._tables if any(link[1] in parents for link in self._links[x])]
 

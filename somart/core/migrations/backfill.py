@@ -101,6 +101,7 @@ class Backfill:
         """Return an id, given the names of the slots in whose keys and rows it is stored."""
         if self._trial:
             return _TRIAL_ID + self._trial
+        self._cell.backfills.has_drawn = True
         slots = self.slots
         return self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
 
@@ -110,6 +111,7 @@ class Backfill:
         A batch starts over after each fetch. With another key each time, it would never end.
         """
         call = self._migration.number, self._index, self._key, builtin, debug(list(args))
+        self._cell.backfills.has_drawn = True
         self._calls[call] += 1
         occurrence = call, self._calls[call]
         if occurrence not in self._cell.backfills.draws:
@@ -172,6 +174,7 @@ class Backfill:
             for used in self.slots.values():
                 used.save_versions()
                 self._ids.note_new_keys(used)
+            self._note_unrepeatable()
             if not self._migration.skip_rules:
                 self._check_rules()
         except FAILURES as failure:
@@ -184,6 +187,15 @@ class Backfill:
                 f" {error.message}"
             )
         return None
+
+    def _note_unrepeatable(self) -> None:
+        """Record where another run of this backfill could give the same rows other keys."""
+        state, slots = self._cell.backfills, self.slots.values()
+        if not state.has_drawn:
+            return
+        new_keys = {key for used in slots for key, old in used.replaced.items() if old is None}
+        if new_keys - {self._key} or any(used.slot.table in state.unrepeatable for used in slots):
+            state.unrepeatable.update(used.slot.table for used in slots if used.replaced)
 
     def _has_only_filled(self, key: Key, old: TableEntry) -> bool:
         """Return whether the code has changed nothing but empty fields of the row at `key`."""

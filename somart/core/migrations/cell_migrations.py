@@ -55,6 +55,10 @@ class BackfillState:
     """The slots that they read, by the number of the migration and their names in it."""
     draws: dict[object, Value] = field(default_factory=dict)
     """The random values and times of the current step."""
+    has_drawn: bool = False
+    """Whether this process has given a backfill an id, a random value or the time."""
+    unrepeatable: set[TableHandle] = field(default_factory=set)
+    """The tables whose rows may have such values as keys, or refer to those keys."""
     left_empty: ReportedFields = field(default_factory=ReportedFields)
     """Some fields that a second run has not filled, for the log."""
     outdated: ReportedFields = field(default_factory=ReportedFields)

@@ -119,6 +119,7 @@ def shop(shared_shop):
 
 
 TENANT = "--into", "orgs", "--tenant", "1"
+SAME_TENANT = *TENANT, "--same-tenant"
 
 
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
@@ -273,7 +274,7 @@ def test_a_slot_that_has_the_tenant_only_in_its_keys_comes_back(tmp_path, monkey
             node.wait_ready().call("add", org=org)
         call_soma("backup", node.address, "-o", "monday.json").check()
         node.call("clear")
-        done = call_soma("import", node.address, "monday.json", *TENANT).check()
+        done = call_soma("import", node.address, "monday.json", *SAME_TENANT).check()
         assert "without a foreign key: Shop.counters._key[1]" in done.err
         assert node.call("clear") == [["INV", 1]]
 
@@ -293,7 +294,7 @@ def test_after_a_rollback_the_slots_of_the_newer_version_are_named(tmp_path, mon
                 call_soma("backup", node.address, "-o", "monday.json").check()
     program.write_text(NUMBERED)
     with serve() as node:
-        done = call_soma("import", node.wait_ready().address, "monday.json", *TENANT).check()
+        done = call_soma("import", node.wait_ready().address, "monday.json", *SAME_TENANT).check()
     assert "this version lacks them: Shop.plans; repeat the recovery" in done.err
 
 
@@ -354,6 +355,81 @@ def test_a_declared_tenant_enters_new_data_with_its_secrets_and_ids(tmp_path, mo
         assert "recovered 2 rows" in recover("--tenant", "2", "--key-file", key).out
         added = call_soma("eval", node.address, "--write", "--literal", "add()")
         assert added.out == '["secret 2", "secret 3"]\n'
+
+
+def test_a_new_tenant_with_the_same_key_receives_nothing(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
+    (program := tmp_path / "main.cell").write_text(DECLARED.replace("encrypted, ", ""))
+    with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
+        write = partial(call_soma, "eval", node.wait_ready().address, "--write", "--literal")
+        write("add()  add()").check()
+        call_soma("backup", node.address, "-o", "monday.json").check()
+        write("for key in tokens.keys { tokens.delete(key) }").check()
+        recover = partial(call_soma, "import", node.address, "monday.json")
+        assert "exists, but has none of these rows" in recover("--tenant", "1").err
+        write('accounts.delete(1)  orgs.delete(1)  orgs.set(1, "eve")').check()
+        for selection in ("--tenant 1", "--tenant 1 --existing replace", "--into tokens"):
+            done = recover(*selection.split())
+            assert (done.code, "the tenant 1 of Shop.orgs" in done.err) == (1, True)
+        assert write("tokens.values").out == "[]\n"
+        recover("--into", "tokens", "--key", "2,mail").check()
+        assert write("tokens.values").out == '["secret 2"]\n'
+        assert "recovered 1 row" in recover("--into", "tokens", "--same-tenant").out
+
+
+LABELLED = """
+use migrations
+cell type Item { name: String, label: KEY? }
+cell Shop {
+    memory { items: Map<Int, Item>  labels: Map<KEY, String>  seen: Map<Int, String> }
+}
+"""
+FILLING = """
+cell type Item { name: String, label: KEY? }
+migrate 1 of Shop {
+    use items: Map<Int, Item>
+    use seen: Map<Int, String>
+    backfill (key, row) in items { seen.set(key, uuid()) }
+}
+"""
+LABELLING = """
+cell type Item { name: String, label: KEY? }
+migrate 2 of Shop {
+    use items: Map<Int, Item>
+    use labels: Map<KEY, String>
+    backfill (key, row) in items {
+        let label = DRAW
+        labels.set(label, row.name)
+        items.set(key, { ...row, label })
+    }
+}
+"""
+
+
+@pytest.mark.parametrize(("kind", "draw"), [("Int", "next_id()"), ("String", "uuid()")])
+def test_rows_that_a_backfill_has_created_are_not_duplicated(tmp_path, monkeypatch, kind, draw):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
+    (program := tmp_path / "main.cell").write_text(BEFORE)
+    serve = partial(ServedNode, tmp_path, "a", "", "-p", str(free_port()), program=program)
+    with serve() as node:
+        node.wait_ready().call("add")
+        call_soma("backup", node.address, "-o", "monday.json").check()
+    (tmp_path / "migrations").mkdir()
+    for number, migration in enumerate((FILLING, LABELLING), 1):
+        source = migration.replace("KEY", kind).replace("DRAW", draw)
+        (tmp_path / "migrations" / f"shop_00{number}.cell").write_text(source)
+    program.write_text(LABELLED.replace("KEY", kind))
+    with serve() as node:
+        wait_until(lambda: "migration 2 of Shop: done" in node.wait_ready().log, "the backfill")
+        recover = partial(call_soma, "import", node.address, "monday.json", "--into")
+        for slot in ("labels", "items"):
+            done = recover(slot)
+            assert (done.code, f"new keys for rows in Shop.{slot}," in done.err) == (1, True)
+        assert call_soma("eval", node.address, "labels.len").out == "1\n"
+        assert "1 newer kept" in recover("seen").check().out
+        assert "recovered 1 row" in recover("labels", "--new-ids").out
 
 
 LINKED = """
