@@ -78,7 +78,10 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
         assert reason in called.body["error"]
         wait_until(lambda node=node: "not ready: joining: " in node.log, "its log says so, too")
         assert node.stop() == 0
-    lost.start()  # it thinks better of it, and founds a cluster
+    lost.start()
+    assert lost.process.wait(timeout=60) == 1
+    lost.environment = {"SOMA_SEEDS": f"localhost:{lost.port}"}
+    lost.start()
     lost.wait_ready()
     assert lost.request("POST", "/put/a/1").status == 200
 

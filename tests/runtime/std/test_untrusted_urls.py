@@ -17,6 +17,7 @@ from somart.core.executor.app import App
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.operations.status.error_stats import failing_work
 from somart.core.operations.status.node_overview import state_of
+from somart.core.operations.status.waiting_work import late_jobs
 from somart.core.txn.outbox.job_failures import error_of
 from somart.http_client import pool
 from somart.http_client.public_addresses import is_public, may_be_public
@@ -235,7 +236,11 @@ def verdict_after_an_hour(app):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "is_untrusted", "verdict"),
-    [("by url", True, "Healthy"), ("by url", False, "Degraded"), ("at_once 1", True, "Degraded")],
+    [
+        ("by url, at_once 2", True, "Healthy"),
+        ("by url, at_once 2", False, "Degraded"),
+        ("at_once 2", True, "Degraded"),
+    ],
 )
 def test_only_jobs_behind_a_hanging_customer_are_not_overdue(
     internet, limit, is_untrusted, verdict
@@ -262,3 +267,13 @@ def test_jobs_for_a_failing_endpoint_are_not_overdue(internet, is_untrusted, ver
         internet.run(JobDispatcher(app, lambda _: None).run_due_jobs)
         app.call("Hooks", "begin", ["http://a.test/503", is_untrusted])
         assert verdict_after_an_hour(app) == verdict
+
+
+@pytest.mark.slow
+def test_jobs_behind_a_retry_are_not_blamed_on_the_nodes(internet):
+    with hooks_app("returns", "by url, pause 5min..5min") as app:
+        app.call("Hooks", "begin", ["http://a.test/503", False])
+        internet.run(JobDispatcher(app, lambda _: None).run_due_jobs)
+        with patch.object(app.engine, "clock", return_value=app.engine.clock() + 3_600_000):
+            [delay] = late_jobs(app, app.engine.hints())
+    assert (len(internet.requests), "behind a failing job" in delay.message) == (1, True)

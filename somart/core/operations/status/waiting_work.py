@@ -44,6 +44,7 @@ class DueJobs:
     running: int = 0
     oldest: int | None = None
     is_paused: bool = False
+    is_behind_retry: bool = False
 
     def seconds(self, now: int) -> float:
         """Return for how long the oldest job has been due."""
@@ -89,7 +90,10 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
             continue
         running = _ledger_keys(app, hints, outbox, ATTEMPT)
         retried = _ledger_keys(app, hints, outbox, RETRY)
-        failing_keys = _keys_of_failing_endpoints(hints, outbox)
+        failed = [decode_job(row.value) for _, row in failed_jobs(hints, outbox, False).rows]
+        # These wait for an untrusted URL, and not for the service.
+        failing_keys = {job.by for job in failed if job.endpoint_failed}
+        blocked_keys = {job.order_key for job in failed if job.is_ordered}
         for key, entry in rows:
             job = decode_job(entry.value)
             name = HandlerName(job.cell, job.handler)
@@ -107,16 +111,10 @@ def due_jobs_by_handler(app: App, hints: Reader) -> dict[HandlerName, DueJobs]:
                 is_behind_endpoint = has_own_key and job.by in failing_keys
                 if is_behind_endpoint or (job.endpoint_failed and job.stage == CALL):
                     continue
+                jobs.is_behind_retry |= job.is_limited and job.order_key in blocked_keys
                 due = int(max(job.due, job.made, _allowed_by_rate(app, hints, outbox, job)))
                 jobs.oldest = due if jobs.oldest is None else min(due, jobs.oldest)
     return handlers
-
-
-def _keys_of_failing_endpoints(hints: Reader, outbox: TableHandle) -> set[str]:
-    """Return the concurrency keys whose jobs wait for an untrusted URL, and not for the service."""
-    rows = failed_jobs(hints, outbox, stopped=False).rows
-    failed = (decode_job(entry.value) for _, entry in rows)
-    return {job.by for job in failed if job.endpoint_failed}
 
 
 def _allowed_by_rate(app: App, hints: Reader, outbox: TableHandle, job: Job) -> int:
@@ -143,7 +141,9 @@ def late_jobs(app: App, hints: Reader) -> Iterator[Delay]:
         level = BAD if is_stalled or seconds >= limits.JOB_BACKLOG_SECONDS else WARN
         count = "1 job" if jobs.waiting == 1 else f"{jobs.waiting:,} jobs"
         message = f"{name.cell}.{handler_label(name.handler)} has {count} overdue"
-        if is_stalled:
+        if jobs.is_behind_retry:
+            message += ", behind a failing job of the same key: see `soma calls list`"
+        elif is_stalled:
             message += ", and no node runs any: check `--role`, and that jobs are not paused"
         yield Delay(level, message, jobs.oldest)
 
