@@ -746,10 +746,9 @@ def import_data(
     from .data_commands.import_data import project_of, run_import
 
     csv = {"separator": separator, "encoding": encoding, "decimal": decimal, "skip": skip}
-    reading = source, form, query, header, csv, timezone
     storing = into, key, state, field or [], existing, defer_rules, last_id
     options = ImportOptions(
-        *(reading + storing),
+        *(source, form, query, header, csv, timezone, *storing),
         date_formats=date_format or [],
         json_columns=json_column or [],
         accepted_losses=accept_loss or [],
