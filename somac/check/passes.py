@@ -14,6 +14,7 @@ from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
+from .contracts.operator_role import check_operator_role
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
@@ -131,6 +132,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_login_limits,
     check_identity_handlers,
     check_user_names,
+    check_operator_role,
     check_names,
     check_interpolations,
     check_markup,

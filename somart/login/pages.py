@@ -17,7 +17,13 @@ from urllib.parse import quote
 import jwt
 
 from ..core.base import limits
-from ..core.context.call_context import OPERATOR, READ_ONLY_OPERATOR, SYSTEM, call_scope, fields_of
+from ..core.context.call_context import (
+    DASHBOARD_ROLES,
+    OPERATOR_ROLE,
+    SYSTEM,
+    call_scope,
+    fields_of,
+)
 from ..core.errors import type_error
 from ..core.executor.transaction_loop import awaits_only_memory, memory_only
 from ..core.http.access.admission import Admission
@@ -37,7 +43,7 @@ from ..core.http.messages.trusted_proxies import TrustedProxies
 from ..core.http.routes.request_value import cookies_of
 from ..core.http.routes.response_builder import reply
 from ..core.txn.outcomes.caught_failures import result_of
-from ..core.txn.sessions import Session
+from ..core.txn.sessions import Session, reject_ambiguous_role
 from ..core.txn.transaction import CURRENT, fetched
 from ..core.validation.claims import claims_codec, typed_claims, wire_claims
 from ..core.validation.declared_types import RecordType, Type
@@ -190,6 +196,7 @@ class LoginPages:
                 if result is None:
                     return None
                 admitted = caller_of(app, ready.info.name, result)
+                reject_ambiguous_role(ready.info.name, admitted.roles)
             user, roles = str(admitted.user), admitted.roles
             return admitted, await fetched(app.sessions.start, CURRENT.get(), user, roles)
 
@@ -227,10 +234,10 @@ class LoginPages:
 
 
 def _caller_of_login(identity: TokenIdentity, declared: Type) -> Caller:
-    """Return the provider's user. In a session, the role `operator` opens the dashboard."""
-    roles = [role for role in identity.roles if role not in (OPERATOR, READ_ONLY_OPERATOR)]
+    """Return the provider's user. Only its `operator_role` opens the dashboard."""
+    roles = [role for role in identity.roles if role not in DASHBOARD_ROLES]
     if identity.is_operator:
-        roles.append(OPERATOR)
+        roles.append(OPERATOR_ROLE)
     claims = dict(identity.claims or {})
     if isinstance(record := declared.base, RecordType):
         for field in record.fields.keys() - record.by_wire_name.keys():

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import jwt
 
 from ..core.base import limits
-from ..core.context.call_context import OPERATOR, READ_ONLY_OPERATOR
+from ..core.context.call_context import DASHBOARD_ROLES, OPERATOR_ROLE, READ_ONLY_OPERATOR
 from ..core.http.auth.credential_cache import CredentialCache, digest
 from ..core.http.auth.secrets import MissingSecret, setting_of, signing_secret_of
 from ..core.http.messages.message import TokenIdentity
@@ -82,7 +82,7 @@ class TokenIssuer:
         claims = decoded["payload"]
         identity = _identity(token, claims, "sub", ["roles"], 0)
         identity = identity._replace(
-            is_operator=OPERATOR in identity.roles,
+            is_operator=OPERATOR_ROLE in identity.roles,
             is_read_only_operator=READ_ONLY_OPERATOR in identity.roles,
         )
         if type(claims.get("gen")) is int:
@@ -132,7 +132,7 @@ class IdentityProvider:
         identity = _identity(token, rules.apply(claims), rules.user_claim, roles_claims, leeway)
         roles = identity.roles
         if "*" in self._tenants:  # any tenant's administrator can assign roles
-            roles = tuple(role for role in roles if role not in (OPERATOR, READ_ONLY_OPERATOR))
+            roles = tuple(role for role in roles if role not in DASHBOARD_ROLES)
         user = section.get("user_prefix", "") + self._tenant_prefix(claims) + identity.user
         if user.startswith(self._foreign):
             raise jwt.InvalidTokenError(f"the user {user!r} has another provider's `user_prefix`")

@@ -19,8 +19,13 @@ TIMER, LATER, PYTHON, BUS, OPERATOR = "timer", "later", "Python", "bus", "operat
 """Callers other than clients: an `every` or `after`, a job, the embedding Python program, another
 program on the bus, and an operator.
 """
+OPERATOR_ROLE = "soma:operator"
+"""The role that opens the dashboard and all rows. No program has such a name by accident."""
+KEY_OPERATOR_ROLE = "operator"
+"""The same role in an API key, which is made on purpose. Anywhere else, it opens nothing."""
 READ_ONLY_OPERATOR = "operator_readonly"
-"""The role that sees what the role `OPERATOR` does, and can change nothing."""
+"""The role that sees what `OPERATOR_ROLE` does, and can change nothing."""
+DASHBOARD_ROLES = OPERATOR_ROLE, KEY_OPERATOR_ROLE, READ_ONLY_OPERATOR
 BY_HAND = "by hand"
 """The handler name that is recorded for an operator's action."""
 

@@ -15,6 +15,8 @@ from types import CodeType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE
+from ..errors import type_error
 from ..model.slot_properties import SlotRules
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
@@ -64,6 +66,15 @@ class SessionToken(NamedTuple):
 
 CURRENT_SESSIONS: ContextVar[Sequence[Session]] = ContextVar("somart_sessions", default=())
 """The token and the cookie of the request that is being handled, for `sign_out()`."""
+
+
+def reject_ambiguous_role(source: str, roles: Sequence[str]) -> None:
+    """Raise SomaError for the role `operator`, whose holder may expect to open the dashboard."""
+    if KEY_OPERATOR_ROLE in roles:
+        raise type_error(
+            f'{source}() cannot give the role "{KEY_OPERATOR_ROLE}": write "{OPERATOR_ROLE}" to '
+            "open the dashboard and all rows, or give the program's own role another name"
+        )
 
 
 def token_hours(spec: ProgramSpec) -> float:

@@ -30,6 +30,7 @@ NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
 NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
+NOT_IN_A_TEXT |= {"E560"}  # see test_operator_role.py
 NOT_IN_A_TEXT |= {"E471"}  # see tests/compiler/plan
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py

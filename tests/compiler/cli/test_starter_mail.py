@@ -152,6 +152,7 @@ def product(tmp_path_factory):
     [
         (REAL | {"MAIL_FROM": "Acme, Inc. <a@b.example>"}, "MAIL_FROM must be one"),
         ({"MAIL_URL": "smtp://mail.example"}, "set SITE_URL"),
+        ({"SITE_URL": "https://localhost.notes.example"}, "set MAIL_URL"),
         ({"SITE_URL": "notes.example"}, "SITE_URL must begin with"),
         (REAL | {"MAIL_URL": "smtp://mail.example:465"}, "for port 465"),
     ],

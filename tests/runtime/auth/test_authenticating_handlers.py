@@ -45,7 +45,7 @@ cell A {
         if token == "broken" { return { user: "" } }
         let user = tokens[token]
         if user == () { return () }
-        return { user, roles: [user, "operator"], claims: { team: "of {user}" } }
+        return { user, roles: [user, "soma:operator"], claims: { team: "of {user}" } }
     }
 
     on grant(name: String) [POST "/grant/{name}", public, bypass_policies] {

@@ -461,6 +461,7 @@ def test_unverified_addresses_are_absent(settings, name, flag, is_present):
 def test_only_the_configured_role_of_a_provider_opens_the_dashboard():
     for settings, role, expected in [
         ("", "operator", 403),
+        ("", "soma:operator", 403),
         ('operator_role = "ops"', "operator", 403),
         ('operator_role = "ops"', "ops", 200),
     ]:

@@ -33,7 +33,7 @@ cell A {
     on login(name: String) [public] {
         members.set(name, true)
         sign_in(name, ["read:orders"], { tenant: "t1" })
-        issue_token(name, ["read:orders", "operator"], { tenant: "t1" })
+        issue_token(name, ["read:orders", "soma:operator"], { tenant: "t1" })
     }
     on logout() [public] { sign_out() }
     on reset(name: String) [public] { sign_out(name) }

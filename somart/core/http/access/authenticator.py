@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR
+from ...context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE, READ_ONLY_OPERATOR
 from ...model.program_spec import HandlerInfo
 from ...storage.rows import TableEntry
 from ...txn.sessions import Session, SessionToken
@@ -99,10 +99,12 @@ class Authenticator:
         if dashboard:
             caller = self.identify(info, request, sender)
             if request.bearer is not None:
-                roles = [OPERATOR] if request.bearer.is_operator else []
+                roles = [OPERATOR_ROLE] if request.bearer.is_operator else []
                 if request.bearer.is_read_only_operator:
                     roles.append(READ_ONLY_OPERATOR)
                 caller = caller._replace(roles=tuple(roles))
+            elif KEY_OPERATOR_ROLE in caller.roles and self._by_key(request) is not None:
+                caller = caller._replace(roles=(*caller.roles, OPERATOR_ROLE))
         else:
             caller = self.typed_caller(info, request, sender)
         unaccepted = (request.identified or NOBODY).problem

@@ -83,8 +83,8 @@ class Disclosure:
         if self._token is None:
             return "forbidden"
         return (
-            "forbidden: authenticate as an operator, or on this machine add ?token= with the"
-            " dashboard token (see the startup log, or set SOMA_DASHBOARD_TOKEN)"
+            "forbidden: log in with the role soma:operator, or on this machine add ?token= with"
+            " the dashboard token (see the startup log, or set SOMA_DASHBOARD_TOKEN)"
         )
 
     def _has_token(self, request: Request) -> bool:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ...base.log_escaping import printable
-from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR, Identity
+from ...context.call_context import OPERATOR, OPERATOR_ROLE, READ_ONLY_OPERATOR, Identity
 from ...errors import SomaError, as_soma_error
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
@@ -55,11 +55,15 @@ COMMAND, STATUS, SLOTS = "command", "status", "slots"
 SUPPORT_PAGE, ROWS = "data", "rows"
 
 _OPERATORS_ONLY = HandlerInfo(
-    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR,))
+    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR_ROLE,))
 )
 """Only POST requests change anything, so a session may use GET."""
 _READERS = HandlerInfo(
-    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR, READ_ONLY_OPERATOR))
+    "dashboard",
+    (),
+    "",
+    changes=False,
+    access=AccessPolicy(roles=(OPERATOR_ROLE, READ_ONLY_OPERATOR)),
 )
 _SAME_HOST = CorsPolicy(())
 _SECONDS = 1.0
@@ -300,7 +304,8 @@ class Dashboard:
             self._audit(action, request, sender, subject)
 
         caller = self._operator(_READERS, request, sender)
-        operator = support_api.Operator(caller.user or OPERATOR, OPERATOR in caller.roles, audit)
+        may_write = OPERATOR_ROLE in caller.roles
+        operator = support_api.Operator(caller.user or OPERATOR, may_write, audit)
         try:
             status, content = await support_api.respond(self._app, operator, request.body)
         except SomaError as error:

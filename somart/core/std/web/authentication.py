@@ -21,7 +21,7 @@ from ...model.user_prefixes import reserved_prefixes
 from ...ops import rejected
 from ...policies.rights import notes_of
 from ...storage.rows import TableEntry
-from ...txn.sessions import CURRENT_SESSIONS
+from ...txn.sessions import CURRENT_SESSIONS, reject_ambiguous_role
 from ...txn.transaction import CURRENT
 from ...txn.value_sources import observe
 from ...validation.claims import wire_claims
@@ -37,6 +37,7 @@ _PASSWORD, _RESERVED_NAME = "password", "reserved name"
 def sign_in(*args: Value) -> None:
     """Start a session with the response: `sign_in(user[, roles[, claims]])`."""
     user, roles = user_and_roles("sign_in", args)
+    reject_ambiguous_role("sign_in", roles)
     transaction, claims = CURRENT.get(), given_claims(args, {})
     session = current_app().sessions.start(transaction, user, roles)
     transaction.sign(TableEntry(session._replace(claims=to_json(claims) if claims else "")))

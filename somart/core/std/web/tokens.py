@@ -8,6 +8,7 @@ from ...errors import SomaError
 from ...executor.app import current_app
 from ...http.auth import passwords
 from ...http.auth.secrets import MissingSecret, environment_of
+from ...txn.sessions import reject_ambiguous_role
 from ...txn.transaction import CURRENT
 from ...txn.value_sources import observe
 from ...values.value_types import Value
@@ -20,6 +21,7 @@ _RESERVED = frozenset({"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "gen", "
 def issue_token(*args: Value) -> str:
     """Return a signed bearer token: `issue_token(user[, roles[, claims]])`."""
     user, roles = user_and_roles("issue_token", args)
+    reject_ambiguous_role("issue_token", roles)
     app, is_test = current_app(), UNDER_TEST.get() or passwords.QUICK.get()
     if "jwt" not in app.spec.manifest.bearer_tokens:
         raise SomaError('issue_token needs `[auth.jwt]` with `secret = "env:NAME"` in soma.toml')

@@ -76,7 +76,7 @@ class _AccountsBase(Cell):
     )
     soma_handler_facts = {
         "request_link": {"memory_only": True, "runs_as": "system"},
-        "mail_link": {"responses": ("200 text/html",), "inner": True},
+        "mail_link": {"responses": ("200 text/html", "500"), "inner": True},
         "mail_link_done": {
             "memory_only": True,
             "inner": True,
@@ -114,7 +114,7 @@ class _AccountsBase(Cell):
             "affinity": {"accounts": "req.user"},
             "runs_as": "caller",
         },
-        "mail_confirmation": {"responses": ("200 text/html",), "inner": True},
+        "mail_confirmation": {"responses": ("200 text/html", "500"), "inner": True},
         "mail_confirmation_done": {
             "memory_only": True,
             "inner": True,

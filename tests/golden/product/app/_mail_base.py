@@ -17,7 +17,8 @@ class _MailBase(Cell):
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_handler_facts = {
         "check_settings": {"responses": ("500",), "inner": True, "changes": False},
-        "send": {"responses": ("200 text/html",), "inner": True},
+        "send": {"responses": ("200 text/html", "500"), "inner": True},
+        "is_local_site": {"inner": True, "changes": False},
         "from_address": {"inner": True, "changes": False},
         "settings_problem": {"inner": True, "changes": False},
         "smtp": {"inner": True},

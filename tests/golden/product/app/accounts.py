@@ -288,7 +288,7 @@ class Accounts(_AccountsBase):
             for address in preempt.paced(self.app.settings.read("OPERATORS"))
         )
         await std.reset_rate_limit("login", {"email": email, "ip": ops.entry(req, "ip")})
-        std.sign_in(user, ["operator"] if is_operator else [])
+        std.sign_in(user, ["soma:operator"] if is_operator else [])
         return ops.typed({"id": user, "email": email, "joined": joined})
 
     @handler("revoke_access", "user: String", "email: String")

@@ -17,13 +17,17 @@ class Mail(_MailBase):
         server: Value = (
             _mail_url if (_mail_url := self.app.settings.read("MAIL_URL")) is not None else ""
         )
-        problem: Value = (
-            ""
-            if ops.eq(server, "")
-            else await self.settings_problem(
+        _chosen: Value
+        if ops.eq(server, ""):
+            if self.is_local_site():
+                _chosen = ""
+            else:
+                _chosen = "set MAIL_URL: mail is printed only while SITE_URL is on localhost"
+        else:
+            _chosen = await self.settings_problem(
                 server, self.from_address(), self.app.settings.read("SITE_URL")
             )
-        )
+        problem: Value = _chosen
         if ops.ne(problem, ""):
             raise ops.rejected(500, problem)
         return None
@@ -43,6 +47,10 @@ class Mail(_MailBase):
             _mail_url if (_mail_url := self.app.settings.read("MAIL_URL")) is not None else ""
         )
         if ops.eq(server, ""):
+            if not self.is_local_site():
+                raise ops.rejected(
+                    500, "set MAIL_URL: mail is printed only while SITE_URL is on localhost"
+                )
             std.print(
                 f"Mail to {ops.text(to)}: {ops.text(subject)}. {ops.text(text)} {ops.text(link)}"
             )
@@ -74,6 +82,14 @@ class Mail(_MailBase):
                     "html": ops.text(html),
                 }
             ),
+        )
+
+    @handler("is_local_site", returns="Bool")
+    def is_local_site(self) -> bool:
+        """on is_local_site() — mail.cell"""
+        host = "([a-z0-9-]+[.])*localhost|127[.]0[.]0[.]1|\\[::1\\]"
+        return ops.typed(
+            std.regex_test(self.app.settings.read("SITE_URL"), f"^https?://({host})(:[0-9]+)?(/|$)")
         )
 
     @handler("from_address", returns="String")

@@ -202,9 +202,10 @@ def histories(node, facts):
         ("Orgs.orgs", facts["org"]),
         ("Orgs.members", member),
     )
+    ann = log_in(node, "ann")  # the role `operator` of her recorded session opens nothing
 
     def changes(slot, key):
-        return support(node, facts["ann"], "show", slot, key)["history"]
+        return support(node, ann, "show", slot, key)["history"]
 
     return {
         f"{slot} {key}": [[c["at"], c["by"], sorted(c["fields"])] for c in changes(slot, key)]

@@ -381,8 +381,8 @@ function loginView(error) {
   const input = h("input", { id: "key", type: "password", autocomplete: "off", required: true });
   const submit = () => { apiKey = input.value.trim(); return render(); };
   return h("section", { class: "login" }, h("h1", null, "Operators only"),
-    h("p", null, "Log in to the application with the role ", h("code", null, "operator"), " or ",
-      h("code", null, "operator_readonly"), ", or enter an API key that has it."),
+    h("p", null, "Log in to the application with the role ", h("code", null, "soma:operator"), " or ",
+      h("code", null, "operator_readonly"), ", or enter an operator's API key."),
     apiKey && notice("bad", error.status === 401 ? "This API key is not valid." : sentence(error.message)),
     form(null, submit, h("label", { for: "key" }, "API key"), input, h("button", { class: "primary" }, "Sign in")));
 }
