@@ -20,6 +20,7 @@ from .core.values.from_python import from_python, to_python
 
 if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
+    from types import EllipsisType
 
     from .core.executor.app import App
     from .core.model.program_spec import HandlerInfo
@@ -187,17 +188,17 @@ def _meant(name: str, names: Iterable[str]) -> str:
 
 def open_app(
     spec: ProgramSpec,
-    data: str | Path | None,
+    data: str | Path | EllipsisType | None,
     *,
     timers: bool = False,
     database: str | Sequence[str] | None = None,
     key_file: str | Path | None = None,
     settings: Mapping[str, object] | None = None,
 ) -> EmbeddedApp:
-    """Open a data directory (None for memory only) and start the program as a node does.
+    """Open a store and start the program as a node does.
 
-    `on init` runs first. With `timers`, `every` and `after` blocks run too. `database` is a
-    PostgreSQL URL, or one per shard; unless `data` is None, it defaults to SOMA_DATABASE_URL.
+    `on init` runs first. With `timers`, `every` and `after` blocks run too. `data` is a directory,
+    None for memory, or `...` for a node's default. `database` is a URL, or one per shard.
     `settings` override the environment. Raises SomaError if they or the data cannot be used.
     """
     from .core.executor.app import configured

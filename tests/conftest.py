@@ -82,7 +82,8 @@ def light_nested_pytest(tmp_path_factory):
 
 @pytest.fixture(scope="session", autouse=True)
 def own_state_folder(tmp_path_factory):
-    """Keep the dashboard token of the tests' nodes out of the user's home directory."""
+    """Keep the tests' secrets out of the home directory, and their data out of the repository."""
+    os.environ["SOMA_DATA"] = ".soma_data"  # in each working directory, not beside the program
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
 
 

@@ -11,7 +11,7 @@ import typer
 from typer.core import TyperGroup
 
 from somart.operator_commands.bus_client import NodeEndpoint
-from somart.operator_commands.parameters import database_instead, stated_user
+from somart.operator_commands.parameters import database_instead, database_of, stated_user
 
 from .. import __version__
 from .base.process_setup import exit_code
@@ -121,22 +121,23 @@ def run(
     role: Roles = None,
     claims: Claims = None,
     anonymous: Anonymous = False,
-    database: Annotated[
-        list[str] | None,
-        typer.Option(metavar="URL", help="Use this PostgreSQL database; repeat for each shard."),
-    ] = None,
+    data: Annotated[str | None, typer.Option(metavar="DIR", help="The data directory.")] = None,
+    database: Databases = None,
     key_file: KeyFile = None,
+    scratch: Annotated[
+        bool, typer.Option("--scratch", help="Use a scratch store, and not the configured one.")
+    ] = False,
 ) -> None:
     """Call a handler and print its result."""
-    from .run_commands.run import Database, run_program
+    from .run_commands.run import StoreOptions, run_program
 
     if database and fresh:
         raise typer.BadParameter("cannot be used with --database", param_hint="--fresh")
-    if key_file and not database:
-        raise typer.BadParameter("needs --database", param_hint="--key-file")
+    if scratch and (data is not None or database or key_file):
+        raise typer.BadParameter("cannot be used with another store", param_hint="--scratch")
     with usage_errors():
         caller = stated_user(user, role, claims, anonymous)
-    store = Database(database, key_file) if database else None
+    store = StoreOptions(data, database, key_file, scratch)
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
     _done(run_program(program, words, signal, fresh, caller, store))
 
@@ -793,17 +794,19 @@ def reshard(
     ] = None,
 ) -> None:
     """Add or drain a database of a sharded service while it runs."""
-    from somart.core.node.options import database_of
+    from somart.core.node.database_url import DatabaseUrl
 
     from .service_commands.reshard import reshard
 
+    with usage_errors():
+        url = database_of(database)
     try:
-        url, added = database_of(database), add and database_of(add)
+        added = DatabaseUrl.of(add).all if add else ()
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     if url is None:
         raise typer.BadParameter("pass each shard as --database URL, or in SOMA_DATABASE_URL")
-    _done(reshard(url, added.all if added else (), drain or (), accept_stale or ()))
+    _done(reshard(url, added, drain or (), accept_stale or ()))
 
 
 ConvertedSlots = Annotated[

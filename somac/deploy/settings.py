@@ -47,6 +47,7 @@ PORT = 8080
 PROCESS_BYTES = 80 << 20
 """The memory that a node or a supervisor needs besides its cache."""
 
+_SESSION_SECRET = "SOMA_SESSION_SECRET: String (required: 32 random characters, alike on all nodes)"
 _NAME_LENGTH = 40  # DNS allows 63 characters, including the suffixes we add
 
 
@@ -82,6 +83,8 @@ class DeploymentSpec:
     """Whether nodes on PostgreSQL need a key file."""
     settings: tuple[str, ...] = ()
     """A description of each `setting` of the program."""
+    generates_secret: bool = False
+    """Whether the program starts sessions, and soma.toml names no secret for them."""
     proxies: tuple[str, ...] = ()
     """`[serve] trusted_proxies`."""
 
@@ -171,6 +174,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
         declared_cache=manifest.cache,
         settings=_settings(program, manifest),
+        generates_secret=_starts_sessions(program, manifest) and not manifest.auth.secret,
         proxies=tuple(manifest.serve.proxies),
         can_cluster=backend_conflict(program, manifest, "cluster") is None,
         has_seeds=bool(manifest.cluster.seeds),
@@ -194,6 +198,12 @@ def _spare_nodes(scales: list[dict[str, int | str]], manifest: Manifest) -> int:
 
 def _replicas(scales: list[dict[str, int | str]]) -> int:
     return max((int(scale.get("replicas", 1)) for scale in scales), default=1)
+
+
+def _starts_sessions(program: Program, manifest: Manifest) -> bool:
+    bodies = [body for cell in program.live for body in all_bodies(cell)]
+    operations = effects_of(program).in_bodies(bodies, Effect.ANY)
+    return bool(manifest.login) or any(operation.name == "sign_in" for operation in operations)
 
 
 def _settings(program: Program, manifest: Manifest) -> tuple[str, ...]:
@@ -228,7 +238,8 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
                 f"the states and jobs of cell '{cell.name}' are stored on a node's disk, and "
                 "stateless nodes have none: remove `local`"
             )
-    facts = replace(facts, postgres=True, encrypted=encrypted)
+    settings = (*facts.settings, _SESSION_SECRET) if facts.generates_secret else facts.settings
+    facts = replace(facts, postgres=True, encrypted=encrypted, settings=settings)
     return replace(facts, memory_bytes=facts.workers * facts.memory_bytes)
 
 

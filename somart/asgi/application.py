@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..core.errors import SomaError
 from ..core.node.database_url import VARIABLE
+from ..core.node.store_choice import choose_store, load_variables
 from .handover import STOPPING, is_stopping, mark, on_sigterm, unmark
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class AsgiApp:
         if self._app is None:
             with self._opening:
                 if self._app is None:
-                    self._app = self._open(os.environ)
+                    self._app = self._open(load_variables(self._spec))
         return self._app
 
     @asynccontextmanager
@@ -58,7 +58,8 @@ class AsgiApp:
         """
         import anyio.to_thread
 
-        self._stopping, marker = False, Path(_data_of(os.environ), STOPPING)
+        self._stopping = False
+        marker = choose_store(self._spec).data / STOPPING
         with on_sigterm(lambda: self._begin_to_stop(marker)):
             await anyio.to_thread.run_sync(self._take_over, marker)
             if not self._stopping:
@@ -149,16 +150,12 @@ class AsgiApp:
         from .site_setup import SiteBuilder
 
         spec = configured(self._spec)
-        storage = storage_of(spec, _data_of(environment))
+        storage = storage_of(spec)
         builder = SiteBuilder(spec, storage, environment)
         async with app_lifespan(spec, storage, timers=True) as app:
             self._site = await builder.open(app)
             yield app
             self._site.stop()
-
-
-def _data_of(environment: Mapping[str, str]) -> str:
-    return environment.get("SOMA_DATA") or ".soma_data"
 
 
 def _is_locked(error: BaseException | None) -> bool:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..core.bus.channel import LinkError, dial
+from ..core.bus.channel import LinkError
+from ..core.bus.operator_key import dial_as_operator
 from ..core.operations.status.error_stats import TROUBLES
 from ..core.protocols.wire.cluster_config import ClusterConfig
 from ..core.protocols.wire.cluster_options import split_address
@@ -24,8 +25,9 @@ async def fetch_peer_errors(
     def check_peer(peer: Hello) -> str | None:
         return None if peer.id == member else f"the peer is not node '{member}'"
 
+    me = Hello("admin", "page")
     try:
-        channel = await dial(address, Hello("admin", "page"), protection, config, check_peer)
+        channel = await dial_as_operator(address, me, protection, config, check_peer)
     except LinkError:
         return None
     responses: list[str] = []

@@ -21,7 +21,6 @@ from ..core.backends.backup_file import (
 from ..core.base.atomic_files import private_opener, sync_folder
 from ..core.base.system import sync_file
 from ..core.errors import SomaError
-from ..core.node.database_url import VARIABLE
 from .bus_client import NodeEndpoint, operator_name, with_bus
 from .terminal import print_error, print_stderr, print_stdout, progress
 
@@ -148,7 +147,7 @@ def _revision(summary: RestoreSummary) -> str:
 
 
 def _copy_database(url: DatabaseUrl, write: Callable[[bytes], None], key_file: Path | None) -> None:
-    from ..core.node.options import key_file_of
+    from ..core.node.store_choice import key_file_of
 
     postgres = parts.load("postgres", "operator_entry")
     postgres.write_backup(url, key_file_of(key_file), operator_name(), write)
@@ -229,11 +228,6 @@ def restore_data(file: str, data: str) -> int:
     print_stdout(
         f"start the first node with --data {data}, then --join the others with empty directories"
     )
-    if os.environ.get(VARIABLE):
-        print_stderr(
-            f"warning: unset {VARIABLE} first, or that node reads and writes the live database "
-            "instead of this copy"
-        )
     return 0
 
 
@@ -242,7 +236,7 @@ def restore_into_database(
 ) -> int:
     """Restore a backup into an unused database. Return the exit code."""
     from ..core.http.auth.retired_secrets import ended_sessions_warning
-    from ..core.node.options import key_file_of
+    from ..core.node.store_choice import LOCAL_ONLY, key_file_of
 
     if moved_from is not None and (warning := ended_sessions_warning(moved_from)):
         print_stderr(warning)
@@ -276,7 +270,8 @@ def restore_into_database(
         slots = ", ".join(f"{name} ({count} rows)" for name, count in omitted.items())
         print_stderr(
             f"warning: [local] slots belong to one node, and are not in the database: {slots}; to "
-            f"keep them, also run `{prog} restore {file} --data DIR`, and give one node --data DIR"
+            f"keep them, also run `{prog} restore {file} --data DIR && touch DIR/{LOCAL_ONLY}`, "
+            "and give one node --data DIR"
         )
     key = " and, for encrypted slots, the --key-file that the backup's nodes used"
     print_stdout(f"start any number of nodes with --database URL{key if summary.sealed else ''}")

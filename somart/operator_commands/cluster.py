@@ -78,15 +78,12 @@ def query_node(
 
     def over_http() -> None:
         from ..core.errors import SomaError
-        from ..core.node.options import database_of
+        from ..core.node.store_choice import choose_store
         from ..core.operations.dashboard.routes import STATUS
         from ..core.protocols.wire.messages import Command, Done
         from .http_commands import send_command
 
-        try:
-            database = database_of(endpoint.database)
-        except ValueError as error:
-            raise SomaError(str(error)) from None
+        database = choose_store(None, database=endpoint.database).database
         response = send_command(endpoint.address, command or Command(STATUS), database, seconds)
         if isinstance(response, Done) and not isinstance(response, kind):
             raise SomaError(response.text)

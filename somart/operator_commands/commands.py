@@ -274,8 +274,11 @@ def _leave_cluster(given: SimpleNamespace, launcher: Launcher) -> int:
     JSON,
 )
 def _evaluate(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .remote_eval import RemoteSession
+    from ..core.protocols.wire.cluster_options import address_of, split_address
+    from .remote_eval import NO_CODE, RemoteSession
 
+    if split_address(address_of(given.address)) is None:  # it is not quoted: it may be a secret
+        raise UsageError("the first argument must be a running node's HOST:PORT or URL")
     if given.literal and given.json:
         raise UsageError("pass either --literal or --json", "--literal")
     caller = stated_user(given.user, given.role, given.claims, given.anonymous)
@@ -290,4 +293,7 @@ def _evaluate(given: SimpleNamespace, launcher: Launcher) -> int:
     )
     if given.code is None:
         return session.interact(launcher.has_open_bracket)
-    return session.run(sys.stdin.read() if given.code == "-" else given.code)
+    code = sys.stdin.read() if given.code == "-" else given.code
+    if not code.strip():
+        raise UsageError(NO_CODE)
+    return session.run(code)

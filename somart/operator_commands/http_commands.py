@@ -128,10 +128,12 @@ def _signed(address: str, body: bytes) -> dict[str, str]:
 def node_opener(address: str) -> urllib.request.OpenerDirector:
     """Return a client that uses no proxy, and sends the dashboard token to a local node."""
     from ..core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+    from ..core.node.store_choice import load_variables
     from ..core.protocols.wire.cluster_options import address_of
     from ..core.protocols.wire.transport_security import is_loopback
 
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     if is_loopback(address_of(address).rpartition(":")[0]):
+        load_variables(None)  # the token may be in `.env`
         opener.addheaders.append((TOKEN_HEADER, dashboard_token()))
     return opener

@@ -77,14 +77,20 @@ def stated_user(
     return StatedUser(user, roles or [], claims or "{}") if user or anonymous else None
 
 
-def database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:
-    """Return the database of `--database` or the environment, unless `value` contradicts it."""
-    from ..core.node.options import database_of
+def database_of(given: list[str] | None) -> DatabaseUrl | None:
+    """Return the database of a command that runs no program. Raises UsageError."""
+    from ..core.errors import SomaError
+    from ..core.node.store_choice import choose_store
 
     try:
-        url = database_of(given)
-    except ValueError as error:
+        return choose_store(None, database=given).database
+    except SomaError as error:
         raise UsageError(str(error)) from None
+
+
+def database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:
+    """Return the database of `--database` or the variable, unless `value` contradicts it."""
+    url = database_of(given)
     if url is None or value is not None:
         raise UsageError(f"pass either {alternative} or --database (or SOMA_DATABASE_URL)")
     return url

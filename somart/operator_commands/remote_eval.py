@@ -12,10 +12,11 @@ from ..core.base.log_escaping import printable
 from ..core.base.system import optional_module
 from .bus_client import NodeEndpoint, operator_name
 from .cluster import query_node, report_no_response
-from .parameters import StatedUser
+from .parameters import StatedUser, UsageError
 from .terminal import next_input, print_error, print_stderr, print_stdout
 
 _SECONDS = limits.EVAL_COMPILE_SECONDS + 3 * limits.EVAL_SECONDS
+NO_CODE = "there is no code to run: pass it after HOST:PORT, or on standard input"
 _HELP = """\
 Each input is one transaction. Enter an expression, or `let x = …` to define a variable.
 :quit        exit (or Ctrl-D)"""
@@ -75,9 +76,17 @@ class RemoteSession:
         return 0
 
     def interact(self, has_open_bracket: Callable[[str], bool]) -> int:
-        """Run each input until `:quit`. Input that is not from a terminal ends at an error."""
+        """Run each input until `:quit`. Input that is not from a terminal ends at an error.
+
+        Raises UsageError if such input has no code.
+        """
+        from ..core.protocols.wire.messages import Status
+
         self.variables = ["json", "{}"]
+        has_run = False
         if is_terminal := sys.stdin.isatty():
+            if failed := query_node(self.endpoint, None, Status, []):
+                return failed
             optional_module("readline")  # gives `input` history and line editing
             mode = "each input commits" if self.write else "read-only"
             print_stderr(f"{self.endpoint.address}, {mode}; :help for help")
@@ -86,7 +95,11 @@ class RemoteSession:
                 break
             if text.lstrip().startswith(":"):
                 print_stdout(_HELP)
-            elif text.strip() and (code := self.run(text)) and not is_terminal:
-                return code
+            elif text.strip():
+                has_run = True
+                if (code := self.run(text)) and not is_terminal:
+                    return code
             sys.stdout.flush()
+        if not (has_run or is_terminal):
+            raise UsageError(NO_CODE)
         return 0

@@ -19,7 +19,6 @@ from ..core.backends.sqlite.closed_directory import closed_directory
 from ..core.backends.sqlite.database import DATABASE
 from ..core.errors import SomaError
 from ..core.model.slot_properties import rules_of
-from ..core.node.database_url import VARIABLE
 from ..core.txn.outbox.job_outbox import OUTBOX
 
 if TYPE_CHECKING:
@@ -90,9 +89,7 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
             )
 
 
-def inspect_directory(
-    spec: ProgramSpec, folder: Path, log: Callable[[str], None]
-) -> dict[str, int]:
+def inspect_directory(spec: ProgramSpec, folder: Path) -> dict[str, int]:
     """Return the last ids of the counters that were local and are now in the database.
 
     Raises SomaError if the database would hide rows that were local.
@@ -104,12 +101,7 @@ def inspect_directory(
     counters = [name for cell in _cells(spec) for name in cell_counters(cell) if name in shared]
     try:
         with closed_directory(folder) as directory:
-            if directory.count(SCHEMA):
-                log(
-                    "warning: this node reads and writes PostgreSQL, and not the shared slots in "
-                    f"'{folder}'. To serve that directory, such as a restored backup, unset "
-                    f"{VARIABLE} and omit --database"
-                )
+            if directory.count(SCHEMA):  # a former store, which `choose_store` has accepted
                 return {}
             counts = {name: directory.count(name) for name in tables}
             last_ids = {name: int(directory.string(name, "next_id") or 0) for name in counters}

@@ -30,6 +30,7 @@ from ..core.operations.status.error_stats import encode_report, report_of, repor
 from ..core.protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..core.protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
 from ..core.schema.check import identify
+from ..core.txn.sessions import starts_sessions
 from .database_checks import (
     check_program,
     inspect_directory,
@@ -39,7 +40,7 @@ from .database_checks import (
     require_driver,
 )
 from .lease_policy import LeasePolicy
-from .session_secrets import retired_secrets
+from .session_secrets import retired_secrets, signing_secret
 from .store.administration.leadership import Leadership
 
 if TYPE_CHECKING:
@@ -54,10 +55,6 @@ if TYPE_CHECKING:
 _NO_MEMBERS = (
     "this does not apply to nodes on PostgreSQL: they hold no shared data and have no vote, so "
     "just start and stop them"
-)
-_STORED_SECRET = (
-    "warning: the session secret is stored in the database, so its backups can forge sessions: "
-    'set [auth] secret = "env:NAME" in soma.toml'
 )
 
 
@@ -117,7 +114,7 @@ class DatabaseNode:
         self._forwarder: Forwarder | None = None
         self._contact = ""
         self._is_member = False
-        self._own_ids = inspect_directory(spec, settings.data, log) if settings.data else {}
+        self._own_ids = inspect_directory(spec, settings.data) if settings.data else {}
         data = settings.data if local else None
         self.store = store_of(spec, settings._replace(data=data))
         self.store.notify = log
@@ -129,13 +126,13 @@ class DatabaseNode:
 
     async def credentials(self, shared: bytes | None = None) -> Credentials:
         """Load credentials with which a session is valid on every node. Raises MissingSecret."""
-        if shared is None and not self._spec.manifest.auth.get("secret"):
-            shared = await self._leadership.secret("sessions")
-            if needs_sessions(self._spec):
-                self._log(_STORED_SECRET)
-        credentials = credentials_of(self._spec, None, shared, log=self._log)
+        spec = self._spec
+        has_sessions = starts_sessions(spec) and needs_sessions(spec)
+        if has_sessions and shared is None and not spec.manifest.auth.get("secret"):
+            shared = await signing_secret(spec, self._url, self.store.pool)
+        credentials = credentials_of(spec, None, shared, log=self._log)
         signing = credentials.secret or shared
-        if signing and needs_sessions(self._spec):
+        if signing and has_sessions:
             retired = await retired_secrets(self.store.pool, signing, bool(credentials.secret))
             credentials.sessions.accept_retired(retired)
         return credentials

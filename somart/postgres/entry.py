@@ -14,9 +14,10 @@ from ..core.node.options import ServeOptions
 from ..core.operations.access_log import ServerLog
 from ..core.txn.program import ProgramSpec
 from .database_backend import DatabaseBackend
+from .database_checks import local_data
 from .database_node import DatabaseNode, DatabaseSettings
 
-__all__ = ["DatabaseSettings", "open_backend", "open_storage", "supervise"]
+__all__ = ["DatabaseSettings", "local_data", "open_backend", "open_storage", "supervise"]
 
 open_storage: Callable[..., DatabaseStorage] = DatabaseNode
 

@@ -8,12 +8,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from secrets import token_bytes
 from typing import Any
 
 from ..core.backends.backup_file import file_chunks
 from ..core.errors import SomaError
 from ..core.node.database_url import DatabaseUrl
 from .database_checks import require_driver
+
+# A key that has some time left stays, because another command may be using it.
+_RENEW_KEY = """
+update soma.secrets set value = %s || int8send(soma.now() + %s)
+where name = 'commands' and substring(value from 33) < int8send(soma.now() + %s)"""
 
 
 def write_backup(
@@ -49,9 +55,11 @@ def restore(
 def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:
     """Return the key that signs commands for nodes, and the database's time. Raises SomaError."""
     require_driver()
+    from ..core.operations.dashboard.signed_commands import KEY_BYTES, VALID_MS
     from .store.connections.connection import connect
 
     with connect(url) as connection:
+        connection.execute(_RENEW_KEY, (token_bytes(KEY_BYTES), 2 * VALID_MS, VALID_MS))
         query = "select value, soma.now() from soma.secrets where name = 'commands'"
         row = connection.execute(query).fetchone()
     if row is None:

@@ -1,24 +1,43 @@
-"""The retired session secrets of a database (`core/http/auth/retired_secrets.py`).
+"""The session secrets of nodes on PostgreSQL, none of which a dump reveals (design/identity.md).
 
-Each is a row of `soma.secrets`, sealed for the database's generated secret or a cluster secret.
+Up to Soma 0.8, nodes could sign with a generated secret in `soma.secrets`. That table also has the
+retired secrets (`core/http/auth/retired_secrets.py`), each sealed for its successor.
 """
 
 from __future__ import annotations
 
 import hashlib
+import hmac
+import secrets
 from collections.abc import Iterable
 
 import msgspec
 
+from ..core.base.dashboard_token import user_secret
 from ..core.http.auth.retired_secrets import seal, unseal
+from ..core.http.auth.secrets import SHORTEST, MissingSecret
+from ..core.node.database_url import DatabaseUrl
+from ..core.node.store_choice import SESSION_VARIABLE
 from ..core.protocols.wire.messages import SessionKey
+from ..core.txn.program import ProgramSpec
+from ..core.validation.settings import secret_variable
 from .store.connections.connection import Blocking, Pool
 
 _GENERATED = "sessions"
 _RETIRED = "retired "
 _IN_USE = "sessions in use"
 """The row that exists while the generated secret signs."""
+_MACHINE = "sessions machine"
+"""The row with a salt, and a digest of the machine's secret, if that signs."""
+_SALT_BYTES = 32
 
+_SET_VARIABLE = (
+    f"set {SESSION_VARIABLE} on all nodes to the same random string "
+    "(try: head -c 32 /dev/urandom | base64)"
+)
+
+_SELECT = "select value from soma.secrets where name = $1::text"
+_REPLACE = "update soma.secrets set value = $2::bytea where name = $1::text"
 _INSERT = "insert into soma.secrets values ($1::text, $2::bytea) on conflict do nothing"
 _DELETE = "delete from soma.secrets where name = $1::text"
 
@@ -37,10 +56,41 @@ def store_moved_secrets(
         connection.execute("insert into soma.secrets values (%s, %s)", _row(key))
 
 
+async def signing_secret(spec: ProgramSpec, url: DatabaseUrl, pool: Pool) -> bytes:
+    """Return the secret of a program that has no other. Raises MissingSecret or SomaError.
+
+    Only beside its database can a node generate one: elsewhere it may have peers, or no disk.
+    """
+    if stated := secret_variable(spec, SESSION_VARIABLE).strip().encode():
+        if len(stated) < SHORTEST:
+            raise MissingSecret(f"a secret needs at least {SHORTEST} bytes: {_SET_VARIABLE}")
+        return stated
+    if not url.is_local:
+        raise MissingSecret(f"sessions need a secret outside the database: {_SET_VARIABLE}")
+    try:
+        own = user_secret("session-secret", secrets.token_urlsafe()).encode()
+    except (OSError, RuntimeError, UnicodeError) as error:
+        raise MissingSecret(f"cannot store a session secret ({error}): {_SET_VARIABLE}") from None
+    if not await pool.execute(_SELECT, _MACHINE):
+        await pool.execute(_INSERT, _IN_USE, b"")  # Soma 0.6 kept no such record
+        await pool.execute(_INSERT, _MACHINE, _machine_row(own, secrets.token_bytes(_SALT_BYTES)))
+    row = bytes((await pool.execute(_SELECT, _MACHINE))[0][0])
+    if row != _machine_row(own, row[:_SALT_BYTES]):
+        raise MissingSecret(
+            f"another machine or user has generated the session secret: {_SET_VARIABLE}. "
+            "Users then log in again"
+        )
+    return hmac.digest(own, b"sessions " + row, "sha256")  # each database has its own
+
+
+def _machine_row(own: bytes, salt: bytes) -> bytes:
+    return salt + hmac.digest(own, b"check " + salt, "sha256")
+
+
 async def retired_secrets(pool: Pool, signing: bytes, is_configured: bool) -> list[SessionKey]:
     """Return the retired secrets for a node that signs with `signing`. Raises SomaError.
 
-    The first node with a cluster secret retires the generated one, and takes over its predecessors.
+    The first node retires the generated one, and takes over its predecessors.
     `[auth] secret`, which `is_configured`, takes over nothing.
     """
     rows = await pool.execute("select name, value, soma.now() from soma.secrets")
@@ -55,10 +105,6 @@ async def retired_secrets(pool: Pool, signing: bytes, is_configured: bool) -> li
     ]
     predecessors = unseal(sealed, generated)
     inherited = list(predecessors.values())
-    if signing == generated:
-        if _IN_USE not in values:
-            await pool.execute(_INSERT, _IN_USE, b"")
-        return inherited
     obsolete = [_row(item)[0] for item in predecessors]
     if _IN_USE in values:
         _, _, now = rows[0]
@@ -69,6 +115,8 @@ async def retired_secrets(pool: Pool, signing: bytes, is_configured: bool) -> li
     # In this order, a node that starts meanwhile finds each secret in one of its two forms.
     for key in inherited:
         await pool.execute(_INSERT, *_row(seal(key, signing)))
+    if obsolete:  # or a later dump would have a secret that still verifies
+        await pool.execute(_REPLACE, _GENERATED, secrets.token_bytes(len(generated)))
     for name in obsolete:
         await pool.execute(_DELETE, name)
     return [*inherited, *unseal(sealed, signing).values()]

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..core.bus.operator_key import OperatorKey
 from ..core.bus.program_links import Links
 from ..core.bus.server import Bus, BusDriver, BusIdentity
 from ..core.jobs.job_commands import JOB_COMMANDS, run_job_command
@@ -106,7 +107,7 @@ class BusHost:
     def open(self, app: App, services: OperatorServices, member: BusMember | None = None) -> None:
         """Create the bus, and the app's links to other programs."""
         config, protection = self._context.options.cluster.config, self.protection
-        log = self._context.log
+        log, folder = self._context.log, self._context.options.data
         instance = f"{self.name}-{secrets.token_hex(8)}"
         rng = random.Random(instance)
         me = Hello("link", self.name, instance, self.addresses.bus, self.addresses.http)
@@ -128,6 +129,7 @@ class BusHost:
             status=lambda: json.dumps({**services.status(), "deploy": deploy_status(app)}),
             command=partial(self._run_command, app, services),
             backup=services.backup,
+            operator_key=None if protection.authenticates else OperatorKey(folder),
         )
 
     def start(self, site: Site, nursery: trio.Nursery) -> None:

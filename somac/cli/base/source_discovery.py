@@ -61,23 +61,6 @@ def importing_entry(files: Sequence[str]) -> str | None:
     return os.path.relpath(entry) if are_imported else None
 
 
-def stored_program(file: str | None) -> str:
-    """Return `file`, or else the `entry` of the soma.toml in the working directory.
-
-    This is for commands that access data, which is stored in the working directory, so a project in
-    a parent folder is not used. Raises CliUsageError.
-    """
-    if file is not None:
-        return file
-    folder = _project(Path())
-    if folder != Path():
-        print_error(
-            f"no FILE given, and project data is stored next to {MANIFEST}; `cd {folder}` first"
-        )
-        raise CliUsageError
-    return entry_of(folder)
-
-
 def split_words(words: Sequence[str]) -> tuple[str, list[str]]:
     """Split the words of `run` into the program and its arguments. Raises CliUsageError.
 
@@ -85,9 +68,10 @@ def split_words(words: Sequence[str]) -> tuple[str, list[str]]:
     """
     if words and (words[0].endswith(SUFFIX) or Path(words[0]).exists()):
         return words[0], list(words[1:])
-    if words and not Path(MANIFEST).is_file():
+    folders = Path.cwd(), *Path.cwd().parents
+    if words and not any((folder / MANIFEST).is_file() for folder in folders):
         return words[0], list(words[1:])  # the loader reports the missing file
-    return stored_program(None), list(words)
+    return program_path(None), list(words)
 
 
 def _project(start: Path) -> Path:

@@ -21,7 +21,7 @@ from somart.core.backends.sqlite.member_directory import reject_etcd_member
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.migrations.runner import run_pending
-from somart.core.node.options import key_file_of
+from somart.core.node.store_choice import key_file_of
 from somart.core.protocols.wire.messages import Status
 from somart.core.schema.start import check_schema_once
 from somart.core.schema.validation import suspect_stored_rows

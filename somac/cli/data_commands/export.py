@@ -18,7 +18,7 @@ from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.model.time_zones import UnknownZone, zone_of
 from somart.core.node.database_url import DatabaseUrl
-from somart.core.node.options import key_file_of
+from somart.core.node.store_choice import key_file_of
 from somart.operator_commands.backup import copy_backup, reason_of
 from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
 

@@ -17,15 +17,16 @@ from somart.core.base.log_escaping import printable
 from somart.core.errors import SomaError
 from somart.core.executor.app import App, configured
 from somart.core.node.data_commands import run_data_command
-from somart.core.node.database_url import VARIABLE
-from somart.core.node.options import DEFAULT_DATA, database_of
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.node.store_choice import choose_store
 from somart.core.protocols.wire.messages import IMPORT, Command, Done, Status
+from somart.core.txn.program import ProgramSpec
 from somart.data_commands.row_import import ImportRequest, ImportResponse, import_rows
 from somart.embedded import EmbeddedApp
 from somart.operator_commands.backup import reason_of
 from somart.operator_commands.bus_client import MISUSE, NodeEndpoint, operator_name
 from somart.operator_commands.cluster import query_node
-from somart.operator_commands.http_commands import one_connection
+from somart.operator_commands.http_commands import one_connection, takes_http_commands
 from somart.operator_commands.terminal import INTERRUPTED
 
 from ...data.bulk_load import BulkLoad
@@ -136,12 +137,6 @@ def transport(
 ) -> AbstractContextManager[Transport]:
     """Reach a node or a project's data, or a copy of it if the `program` is given."""
     project = project_of(node)
-    opens_data = bool(program or project)
-    if opens_data and not node.database and (database := database_of(None)):
-        report(
-            f"warning: using {database} because {VARIABLE} is set. Unset it if '{node.address}' "
-            "has its own data, or pass --database to confirm"
-        )
     if program:
         return _copy(node, program, key)
     return _opened(project, node, key) if project else _connected(node)
@@ -159,7 +154,7 @@ def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Tra
     from somart.core.node.lifespan import loaded_app, storage_of
 
     spec = configured(compiled_program(entry_of(project)))
-    storage = storage_of(spec, project / DEFAULT_DATA, node.database or None, key)
+    storage = storage_of(spec, ..., node.database or None, key)
 
     @asynccontextmanager
     async def lifespan() -> AsyncIterator[App]:
@@ -202,12 +197,22 @@ def _status(response: Done | Status) -> Status:
     return response
 
 
+def _store_of(node: NodeEndpoint, spec: ProgramSpec) -> Path | NodeEndpoint | DatabaseUrl:
+    """Return the store that an import without `--dry-run` would write to. Raises SomaError."""
+    if project := project_of(node):
+        located = replace(spec, modules=str(project), project=str(project.absolute()))
+        store = choose_store(located, database=node.database or None)
+        return store.database or store.data
+    if node.database or takes_http_commands(node.address):
+        return choose_store(None, database=node.database or None).database or node
+    return node
+
+
 @contextmanager
 def _copy(node: NodeEndpoint, program: str, key: Path | None) -> Iterator[Transport]:
     spec = compiled_program(program)
     with TemporaryDirectory(prefix="soma-import-") as work:
-        project = project_of(node)
-        source = database_of(node.database) or (project / DEFAULT_DATA if project else node)
+        source = _store_of(node, spec)
         is_new = isinstance(source, Path) and not source.exists()
         with progress("copying the data"):
             copy = DataCopy(Path(work), key) if is_new else copy_data(source, spec, Path(work), key)

@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 import trio
 
 from somart.core.errors import SomaError
-from somart.core.node.options import key_file_of
+from somart.core.node.store_choice import key_file_of
 from somart.data_commands.imported_files import references_in
 from somart.data_commands.recovered_rows import Outcome
 from somart.operator_commands.backup import reason_of

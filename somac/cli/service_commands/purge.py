@@ -70,11 +70,11 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
 
 
 def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
-    from somart.core.node.options import database_of
+    from somart.core.node.store_choice import choose_store
     from somart.postgres.sharded.identity import require_all_shards
     from somart.postgres.store.administration.purge import purge_database
 
-    given = database_of(endpoint.database)
+    given = choose_store(None, database=endpoint.database).database
     assert given is not None, "the steps were signed with its key"
     require_all_shards(given)
     for url in given.all:

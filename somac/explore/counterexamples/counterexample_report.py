@@ -225,9 +225,14 @@ class FindingFormatter:
 
     # --- Shell commands ---------------------------------------------------------------------------
 
-    def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
-        """Yield one shell line per step. A step that has no command becomes a comment."""
+    def lines(self, steps: Iterable[TraceEvent], fresh: bool = True) -> Iterator[str]:
+        """Yield one shell line per step. A step that has no command becomes a comment.
+
+        The commands use a scratch store. With `fresh`, the first one empties it.
+        """
         for step in steps:
+            line = self._line(step, fresh)
+            fresh = fresh and line.startswith("#")
             texts = dict.fromkeys(text for text in (step.user, *step.sent) if isinstance(text, str))
             uuids = [text for text in texts if with_names(text) != text]
             remarks = []
@@ -238,9 +243,9 @@ class FindingFormatter:
             if step.has_failed_partly:
                 remarks.append("which fails, and keeps the earlier batches of its `each`")
             remark = " ".join(filter(None, remarks))
-            yield with_names(f"{self._line(step)}  # {remark}" if remark else self._line(step))
+            yield with_names(f"{line}  # {remark}" if remark else line)
 
-    def _line(self, step: TraceEvent) -> str:
+    def _line(self, step: TraceEvent, fresh: bool) -> str:
         """Return the `soma run` command for a step, or a comment if there is none."""
         user = f" as {step.user}" if step.user else ""
         if not step.handler:
@@ -251,7 +256,8 @@ class FindingFormatter:
         name = f"{step.cell}.{step.handler}" if is_ambiguous else step.handler
         words = [name, *map(_format_value, step.sent)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
-        return shlex.join(["soma", "run", *_caller_options(step), self._path, *dashes, *words])
+        options = ["--scratch", *(["--fresh"] if fresh else []), *_caller_options(step)]
+        return shlex.join(["soma", "run", *options, self._path, *dashes, *words])
 
 
 def _caller_options(step: TraceEvent) -> Iterator[str]:

@@ -26,14 +26,18 @@ def dashboard_token() -> str:
     if not token:
         token = secrets.token_urlsafe(24)
         with suppress(OSError, RuntimeError, UnicodeError):
-            token = _stored(token) or token
+            token = user_secret("dashboard-token", token) or token
         os.environ[TOKEN_VARIABLE] = token
     return re.sub(r"[^A-Za-z0-9_-]", "-", token)  # the same in a URL, a cookie and a header
 
 
-def _stored(new: str) -> str:
+def user_secret(name: str, new: str) -> str:
+    """Return the content of this user's private file, which is created with `new` on demand.
+
+    Raises OSError, RuntimeError without a home directory, or UnicodeError.
+    """
     folder = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "soma"
-    path = folder / "dashboard-token"
+    path = folder / name
     if not path.exists():
         make_folder(folder)
         # Linking is atomic and never replaces, so nodes that start together agree.

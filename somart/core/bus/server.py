@@ -47,6 +47,7 @@ from .channel import (
     innermost_error,
     perform_handshake,
 )
+from .operator_key import KEY_WANTED, OperatorKey
 from .program_fingerprint import ITSELF, peer_rejection_reason
 from .program_links import Links
 
@@ -113,7 +114,7 @@ class Bus:
     Without `core` it serves only program links and watchers. `cluster_identity` rejects nodes of
     other clusters. `concealed` selects the tables whose values `bus tail` must hide, `status`
     returns the JSON for `cluster status`, `backup` returns the chunks of a backup, and `fault` logs
-    an internal error.
+    an internal error. Operators need the `operator_key`, if there is one.
     """
 
     def __init__(
@@ -133,8 +134,10 @@ class Bus:
         command: Callable[[Command], Awaitable[Done | Status]] | None = None,
         backup: Callable[[], Awaitable[Iterator[bytes]]] | None = None,
         fault: Callable[[BaseException], None] | None = None,
+        operator_key: OperatorKey | None = None,
     ) -> None:
         self._me = me
+        self._operator_key = operator_key
         self._config = config
         self._protection = protection
         self._clock = clock
@@ -303,9 +306,9 @@ class Bus:
 
     async def _accept(self, stream: trio.SocketStream) -> None:
         try:
-            host = str(stream.socket.getpeername()[0])
+            host, port = str(stream.socket.getpeername()[0]), stream.socket.getsockname()[1]
         except OSError:
-            host = "somebody"
+            host, port = "somebody", 0
         scope = trio.CancelScope()
         channel = None
         self._pending[scope] = None
@@ -318,7 +321,7 @@ class Bus:
                     self._hello_for(),
                     self._protection,
                     self._config,
-                    lambda peer: self._judge(peer, host),
+                    lambda peer: self._judge(peer, host, port),
                     dials=False,
                 )
         except LinkError as error:
@@ -336,6 +339,8 @@ class Bus:
 
     def _log_rejection(self, host: str, reason: str) -> None:
         """Log a rejected connection. Rejected nodes retry, so each reason is logged hourly."""
+        if reason.startswith(KEY_WANTED):
+            return  # every command begins so
         now = trio.current_time()
         if reason in (DUPLICATE, HUNG_UP) or now < self._strangers.get(reason, 0):
             return  # a duplicate link, a port probe, or already logged
@@ -343,7 +348,7 @@ class Bus:
             self._strangers[reason] = now + REMINDER_SECONDS
         self._complaints.say(f"warning: bus: rejected {host}: {printable(reason)}")
 
-    def _judge(self, peer: Hello, host: str) -> str | None:
+    def _judge(self, peer: Hello, host: str, port: int) -> str | None:
         """Return why an authenticated peer is rejected, or None to accept it."""
         if self._authenticated >= self._config.links:
             return "too many links"
@@ -357,6 +362,8 @@ class Bus:
         if not self._protection.authenticates and not is_loopback(host):
             action = "administer" if peer.role == "admin" else "watch"
             return f"only local clients may {action} a bus that has neither a secret nor TLS"
+        if self._operator_key is not None and (reason := self._operator_key.rejection(peer, port)):
+            return reason
         offered = self._backup if peer.role == "admin" else self._status
         if peer.role in ("status", "admin") and offered is None:
             return "not a cluster node"

@@ -54,6 +54,7 @@ from ..txn.rate_counters import declare_rate_counters, resets_rate_limits
 from ..txn.sessions import SessionRegistry
 from ..txn.slots.file_store import FileStore, with_contents_async
 from ..txn.transaction import CURRENT, Transaction
+from ..validation.env_file import read_env_file
 from ..values import Value
 from ..values.each_steps import Steps
 from ..values.file_references import referenced_files
@@ -96,8 +97,12 @@ def current_app() -> App:
 def configured(
     spec: ProgramSpec, given: Mapping[str, object] | None = None, testing: bool = False
 ) -> ProgramSpec:
-    """Return the program with its settings loaded, unless they are already. Raises SomaError."""
-    if not (spec.settings or given) or spec.setting_values is not None:
+    """Return the program with `.env` and its settings, unless it has them. Raises SomaError."""
+    if spec.setting_values is not None:
+        return spec
+    if variables := read_env_file(spec, testing).variables:
+        spec = replace(spec, env_file=variables)
+    if not (spec.settings or given):
         return spec
     from ..validation.settings import load_settings
 

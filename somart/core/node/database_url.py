@@ -18,8 +18,9 @@ FIRST = "1"
 """The name of a program's first or only database."""
 
 _SEPARATOR = re.compile(r"[\s,]+(?=postgres(?:ql)?://)")
-_SCHEMES = ("postgresql://", "postgres://")
+SCHEMES = ("postgresql://", "postgres://")
 _ADDRESS_PARAMETERS = ("host=", "hostaddr=", "port=", "dbname=", "service=")
+_LOCAL_HOST = re.compile(r"(|localhost|127(\.\d+){3}|\[?::1\]?|(/|%2[Ff]).*)(:\d+)?")
 _ADDRESS = re.compile(r"(?>(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
 
 
@@ -54,7 +55,7 @@ class DatabaseUrl:
         return DatabaseUrl(f"{scheme}://{credentials}{_with_query(path, [located, *others])}")
 
     def __post_init__(self) -> None:
-        if not self.secret.startswith(_SCHEMES):
+        if not self.secret.startswith(SCHEMES):
             raise ValueError(f"the database URL must look like {EXAMPLE}")
         # libpq would take a part of such a password for the host, and quote it in its errors.
         credentials, _, _ = self._location.rpartition("@")
@@ -84,6 +85,13 @@ class DatabaseUrl:
         """The hosts, their ports and the name of the database. This is not its identity."""
         located = [one for one in self.parameters if one.startswith(_ADDRESS_PARAMETERS)]
         return _with_query(self._path, located)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether it names only this machine: a loopback address, or a Unix socket."""
+        named = (one.partition("=")[2] for one in self.parameters if one.startswith("host"))
+        hosts = ",".join([self._path.partition("/")[0], *named]).split(",")
+        return all(map(_LOCAL_HOST.fullmatch, hosts))
 
     def __repr__(self) -> str:
         return f"postgresql://{self.address}"

@@ -22,8 +22,11 @@ from ..operations.log_format import split_level
 from ..schema.start import check_schema_once
 from ..schema.start_hook import StartHook
 from .startup import BackgroundWork, check_certificate, create_app
+from .store_choice import choose_store
 
 if TYPE_CHECKING:
+    from types import EllipsisType
+
     from ..txn.program import ProgramSpec
     from .backend_interface import DatabaseStorage
 
@@ -33,33 +36,27 @@ LOG = logging.getLogger("soma")
 
 def storage_of(
     spec: ProgramSpec,
-    data: str | Path | None,
+    data: str | Path | EllipsisType | None = ...,
     database: str | Sequence[str] | None = None,
     key_file: str | Path | None = None,
 ) -> StandaloneEngine | DatabaseStorage:
     """Return the storage of an embedded program. Raises SomaError.
 
-    The database in the environment is the default, except for a program that is to run in memory.
+    `data` is `...` for the default directory. With None and no `database`, it runs in memory.
     """
-    from .options import database_of, key_file_of, warn_of_empty_url  # lazy: tests have no options
-
     cache = spec.manifest.cache or limits.CACHE_BYTES
-    try:
-        url = None if data is None and database is None else database_of(database)
-    except ValueError as error:
-        raise SomaError(str(error)) from None
-    if url is None:
+    if data is None and database is None and key_file is None:
+        return StandaloneEngine(cache=cache)
+    store = choose_store(spec, None if data is ... else data, database, key_file)
+    if store.database is None or (data is None and database is None):
         if key_file is not None:
             raise SomaError("`key_file` needs `database`; otherwise the key is soma.key in `data`")
-        if data is None:
-            return StandaloneEngine(cache=cache)
-        warn_of_empty_url(log_line)
-        engine: StandaloneEngine = parts.load("standalone").open_data_directory(data, cache)
+        engine: StandaloneEngine = parts.load("standalone").open_data_directory(store.data, cache)
         return engine
-    folder = None if data is None else Path(data)
+    folder = None if data is None else store.data
     name = f"{os.environ.get('SOMA_NODE_ID') or socket.gethostname()}-{os.getpid()}"
     postgres = parts.load("postgres")
-    settings = postgres.DatabaseSettings(url, folder, key_file_of(key_file), cache)
+    settings = postgres.DatabaseSettings(store.database, folder, store.key_file, cache)
     storage: DatabaseStorage = postgres.open_storage(spec, settings, log_line, name)
     return storage
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import argparse
 import os
 import re
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from ..base import limits, system
 from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
+from ..errors import SomaError
 from ..executor.job_switch import ALL, ROLES, JobSwitch
 from ..http.messages.limits import DEFAULT_LIMITS, ServeLimits
 from ..model.program_spec import ManifestSpec, ServeSpec
@@ -23,16 +23,18 @@ from ..protocols.wire.cluster_options import (
     cluster_options_of,
 )
 from .database_url import CONNECTIONS_VARIABLE, VARIABLE, DatabaseUrl, connections_of
-from .hosting_platform import add_platform_argument, apply_platform, ignored_variables
+from .hosting_platform import add_platform_argument, apply_platform, ignored_port_warning
+from .store_choice import DATA_VARIABLE, DEFAULT_DATA, KEY_FILE_VARIABLE, StoreChoice, choose_store
+
+if TYPE_CHECKING:
+    from ..txn.program import ProgramSpec
 
 T = TypeVar("T")
 
 DEFAULT_PORT = 8080
 DEFAULT_HOST = "127.0.0.1"
-DEFAULT_DATA = ".soma_data"
 MAX_PORT = 65_535
 MAX_WORKERS = 256
-KEY_FILE_VARIABLE = "SOMA_KEY_FILE"
 PEER_VARIABLE = "SOMA_PEER_LISTEN"
 NODE_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
 _BUS_OPTIONS = ("join", "merge", "discard_local", "dead_after", "insecure")
@@ -70,8 +72,8 @@ class ServeOptions:
     fresh: bool = False
     preloads: bool = True
     """Whether tables are loaded before the node is ready, and not on their first use."""
-    ignored_variables: dict[str, str] = field(default_factory=dict, compare=False)
-    """The warning for each variable of a hosting platform that is set but not used."""
+    port_warning: str = field(default="", compare=False)
+    """Says that a hosting platform's port is set but not used."""
     jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
 
 
@@ -120,10 +122,8 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
     add("--host", help=f"address to listen on (default {DEFAULT_HOST})")
     add(
         "--data",
-        type=Path,
-        default=Path(DEFAULT_DATA),
         metavar="DIR",
-        help=f"data directory for persistent slots (default {DEFAULT_DATA})",
+        help=f"data directory for persistent slots (default ${DATA_VARIABLE}, or {DEFAULT_DATA})",
     )
     add(
         "--cache",
@@ -251,12 +251,14 @@ def options_of(
     parsed: argparse.Namespace,
     static_root: Path | None = None,
     manifest: ManifestSpec | None = None,
+    spec: ProgramSpec | None = None,
 ) -> ServeOptions:
-    """Build the options from parsed arguments, with defaults from the manifest.
+    """Build the options from parsed arguments, with defaults from the manifest and from `.env`.
 
     Exits with status 2 on a usage error.
     """
     manifest = manifest or ManifestSpec()
+    data, database, key_file = _store(parser, parsed, spec)  # first, because it loads `.env`
     if os.environ.get("SOMA_ETCD_ENDPOINTS"):
         parser.error(
             "SOMA_ETCD_ENDPOINTS is set, but this version does not support etcd: run "
@@ -265,13 +267,12 @@ def options_of(
     apply_platform(parser, parsed)
     defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
     port = _first(parsed.port, defaults.port, DEFAULT_PORT)
-    database = _database(parser, parsed)
     if database is not None:
         seeds = ()  # the same package may also run as a cluster of embedded nodes
     options = ServeOptions(
         port=port,
         host=_first(parsed.host, defaults.host, DEFAULT_HOST),
-        data=parsed.data,
+        data=data,
         cache=_first(parsed.cache, manifest.cache, limits.CACHE_BYTES),
         node_id=_node_id(parser, parsed.node_id or os.environ.get("SOMA_NODE_ID") or node_id),
         verbose=parsed.verbose,
@@ -287,10 +288,10 @@ def options_of(
         log_file=parsed.log_file,
         database=database,
         database_connections=parsed.database_connections,
-        key_file=None if database is None else key_file_of(parsed.key_file),
+        key_file=None if database is None else key_file,
         workers=parsed.workers,
         fresh=parsed.fresh,
-        ignored_variables=dict(ignored_variables(parsed, database)),
+        port_warning=ignored_port_warning(parsed),
         jobs=_job_switch(parser, parsed),
     )
     if options.fresh and (database or options.cluster.join):
@@ -317,47 +318,22 @@ def peer_address_of(given: str | None, host: str, workers: int = 1) -> tuple[str
     return named.strip("[]") or host, int(port)
 
 
-def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:
-    """Return the given databases, or else those in the environment. Raises ValueError."""
-    if given is not None:  # an empty string is an error: it is usually an unset shell variable
-        return DatabaseUrl.of(given)
-    if not os.environ.get(VARIABLE):
-        return None
+def _store(
+    parser: argparse.ArgumentParser, parsed: argparse.Namespace, spec: ProgramSpec | None
+) -> StoreChoice:
+    """Return the store, and reject the options that contradict it."""
     try:
-        return DatabaseUrl.of(os.environ[VARIABLE])
-    except ValueError as error:
-        raise ValueError(f"{VARIABLE}: {error}") from None
-
-
-def warn_of_empty_url(log: Callable[[str], None]) -> None:
-    """Warn before using the local disk. Some scripts intend that, but a secret may be missing."""
-    if os.environ.get(VARIABLE) == "":
-        log(
-            f"warning: {VARIABLE} is set but empty, so data is stored on the local disk and not in "
-            "PostgreSQL: set it to the database's URL, or unset it"
-        )
-
-
-def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:
-    """Return the given key file, or else the one in the environment."""
-    name = given or os.environ.get(KEY_FILE_VARIABLE)
-    return Path(name) if name else None
-
-
-def _database(parser: argparse.ArgumentParser, parsed: argparse.Namespace) -> DatabaseUrl | None:
-    """Return the database, and reject the options that contradict its presence or absence."""
-    try:
-        database = database_of(parsed.database)
-    except ValueError as error:
+        store = choose_store(spec, parsed.data, parsed.database, parsed.key_file, parsed.platform)
+    except SomaError as error:
         parser.error(str(error))
-    if database is None:
+    if store.database is None:
         if parsed.workers > 1:
             parser.error("--workers needs --database URL: workers share their memory through it")
         if parsed.peer_listen is not None:
             parser.error("--peer-listen needs --database URL; other clusters use the bus")
         if parsed.key_file is not None:
             parser.error("--key-file needs --database URL; otherwise the key is soma.key in --data")
-        return None
+        return store
     source = VARIABLE if parsed.database is None else "--database"
     if parsed.platform:
         source = "a database"
@@ -369,7 +345,7 @@ def _database(parser: argparse.ArgumentParser, parsed: argparse.Namespace) -> Da
             f"{unusable[0]} cannot be combined with {source}: nodes on PostgreSQL have no bus, "
             "and all that use the same database form one cluster"
         )
-    return database
+    return store
 
 
 def _job_switch(parser: argparse.ArgumentParser, found: argparse.Namespace) -> JobSwitch:

@@ -49,8 +49,9 @@ from .backend_interface import (
     port_of,
 )
 from .fresh_start import archive_data
+from .hosting_platform import PORT
 from .listeners import listen, listen_for_metrics, websocket_port
-from .options import MAX_PORT, ServeOptions, make_parser, options_of, warn_of_empty_url
+from .options import MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
 from .single_node import in_cluster, require_scale
@@ -97,7 +98,7 @@ def main(
     try:
         root = static_root or (spec.folder and spec.folder / "static")
         found = parser.parse_args(argv)
-        options = options_of(parser, found, root, spec.manifest)
+        options = options_of(parser, found, root, spec.manifest, spec)
     except SystemExit as leaving:  # argparse has already printed the reason
         return leaving.code if isinstance(leaving.code, int) else 2
     if built and not _matches_certificate(spec, options, found.unverified):
@@ -137,8 +138,9 @@ def serve_program(
         log.error(str(error))
         log.close()
         return 1
-    if worker is None:
-        _warn_of_ignored_variables(spec, options, log)
+    reads_port = any(setting.name == PORT for setting in spec.settings)
+    if options.port_warning and worker is None and not reads_port:
+        log.line(f"warning: {options.port_warning}")
     options = _within_open_files(spec, options, log)
     if options.workers > 1 and worker is None:
         return _supervise(spec, options, log)
@@ -165,13 +167,6 @@ def serve_program(
     if failure:
         raise failure[0]
     return outcome[0]
-
-
-def _warn_of_ignored_variables(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> None:
-    settings = {setting.name for setting in spec.settings}  # which the program reads itself
-    for name, warning in options.ignored_variables.items():
-        if name not in settings:
-            log.line(f"warning: {warning}")
 
 
 def _within_open_files(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> ServeOptions:
@@ -276,7 +271,6 @@ class ServerNode:
         if options.database is not None:
             part = "postgres"
         else:
-            warn_of_empty_url(log.line)
             parts.load("standalone")  # without it, the package can only use a database
             if options.cluster.join:
                 require_scale(spec)

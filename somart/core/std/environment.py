@@ -5,14 +5,17 @@ from __future__ import annotations
 import os
 
 from ..errors import type_error
+from ..executor.app import current_app
 from ..values.value_types import Value
 
 
 def env(name: Value, *_: Value) -> Value:
-    """Return the value of an environment variable, or `()` if it is not set.
-
-    The value is not saved in call recordings, because it may be a secret.
-    """
+    """Return a variable of the environment or of `.env`, or `()` if it is not set."""
     if type(name) is not str or not name or "=" in name or "\0" in name:
         raise type_error("env(name) takes the name of an environment variable")
-    return os.environ.get(name)
+    if name in os.environ:
+        return os.environ[name]
+    try:
+        return current_app().spec.env_file.get(name)
+    except LookupError:  # no handler is running
+        return None

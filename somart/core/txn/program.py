@@ -68,6 +68,8 @@ class ProgramSpec:
 
     modules: str = ""
     """The directory of the Python modules of a program that was compiled in memory."""
+    project: str = ""
+    """The directory of such a program's soma.toml, or of its lone file."""
 
     states_edition: bool = False
     """Whether soma.toml states the edition, which confirms that older data may be opened."""
@@ -81,6 +83,8 @@ class ProgramSpec:
     """The fields of each `StateRule`."""
     settings: tuple[SettingSpec, ...] = ()
     setting_values: Mapping[str, Any] | None = field(default=None, repr=False)
+    env_file: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The variables of `.env`, or in tests of `.env.test`."""
     file_links: Sequence[Sequence[Any]] = ()
     """What `soma eval` needs to link the sources of `source_map` again, in their order."""
     main_cell: str = ""

@@ -7,12 +7,10 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
-from io import StringIO
 from pathlib import Path
 from urllib.parse import quote, quote_plus
 
 from ..base.log_escaping import SECRETS
-from ..base.text_decoding import TextDecodingError, decode_text
 from ..errors import SomaError
 from ..model.program_spec import SettingSpec
 from ..storage.default_codec import decode_default
@@ -22,16 +20,14 @@ from ..values.from_python import from_python
 from ..values.json_codec import keeping_digits
 from .codecs import Codecs
 from .declared_types import WITHIN, IntType, ListType, StringType, Type, is_string, json_in
+from .env_file import FILE, TEST_FILE, read_env_file, read_small_file
 from .mismatch import TypeMismatch
 
-FILE_VARIABLE, FILE, TEST_FILE = "SOMA_ENV_FILE", ".env", ".env.test"
-FILE_BYTES = 1 << 20
 SHORTEST_MASKED = 6
 """Masking shorter secrets would garble unrelated words and numbers."""
 
 _UNITS = {"ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION = re.compile(rf"([0-9]{{1,18}}(?:\.[0-9]{{1,3}})?)({'|'.join(_UNITS)})")
-_SINGLE_QUOTED = re.compile(r"[^=]*=\s*'")
 
 Sources = Mapping[str, Mapping[str, str]]
 """The variables of each source by its name, highest precedence first."""
@@ -118,46 +114,8 @@ def secret_variable(spec: ProgramSpec, name: str) -> str:
 
 
 def _sources(spec: ProgramSpec, testing: bool) -> Sources:
-    environment: Mapping[str, str] = {} if testing else os.environ
-    if named := environment.get(FILE_VARIABLE):
-        paths = [Path(named)]
-    else:  # a virtual environment may be named `.env`
-        usual = (Path(folder, TEST_FILE if testing else FILE) for folder in (spec.modules, ""))
-        paths = [path for path in usual if os.path.exists(path) and not path.is_dir()][:1]
-    return {"the environment": environment, **{str(p): _dotenv(p, environment) for p in paths}}
-
-
-def _dotenv(path: Path, environment: Mapping[str, str]) -> dict[str, str]:
-    """Parse a file. Unlike `dotenv_values`, reject malformed lines and respect single quotes."""
-    from dotenv.parser import parse_stream
-    from dotenv.variables import parse_variables
-
-    found: dict[str, str] = {}
-    for name, value, (written, line), is_malformed in parse_stream(StringIO(_read(path))):
-        if is_malformed:
-            line += written.count("\n") - written.lstrip().count("\n")
-            raise SomaError(f"{path}:{line}: expected NAME=VALUE, with any quotes closed")
-        if value and "${" in value and not _SINGLE_QUOTED.match(written):
-            value = "".join(
-                part.resolve({**found, **environment}) for part in parse_variables(value)
-            )
-        if name is not None and value is not None:
-            found[name] = value
-    return found
-
-
-def _read(path: Path) -> str:
-    try:
-        with path.open("rb") as file:
-            content = file.read(FILE_BYTES + 1)
-        if len(content) <= FILE_BYTES:
-            return decode_text(content)
-        reason = f"it has more than {FILE_BYTES} bytes"
-    except TextDecodingError as error:  # its message would quote a byte of a secret
-        reason = f"line {error.line} is not UTF-8"
-    except (OSError, ValueError) as error:
-        reason = getattr(error, "strerror", "invalid file name")
-    raise SomaError(f"cannot read '{path}': {reason}")
+    file = read_env_file(spec, testing)
+    return {"the environment": {} if testing else os.environ, str(file.path): file.variables}
 
 
 def _find(
@@ -176,7 +134,7 @@ def _find(
         if word and file:
             raise SomaError(f"{origin} has both {name} and {name}_FILE: remove one")
         if file:
-            origin, word = file, _read(Path(file)).rstrip("\n")
+            origin, word = file, read_small_file(Path(file)).rstrip("\n")
             if not (word.strip() or clears or codec.optional):
                 raise SomaError(f"'{file}' is empty")
         if word is not None and (word.strip() or clears):

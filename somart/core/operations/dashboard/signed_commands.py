@@ -1,7 +1,8 @@
 """Operator commands over HTTP, for nodes without a bus.
 
 The sender signs a command with a key from the database, which proves that it could also change the
-data there. The key itself is never sent, and a signature is valid for a minute.
+data there. The key itself is never sent, and a signature is valid for a minute. The sender renews
+the key, which ends with its expiry, so the one in a dump is useless.
 """
 
 from __future__ import annotations
@@ -18,7 +19,9 @@ SIGNATURE_HEADER = "Soma-Signature"
 NO_BUS_HEADER = "Soma-Commands"
 """The header of `/__soma/health` by which a node says that it takes commands over HTTP."""
 
-_VALID_MS = 60_000
+KEY_BYTES = 32
+"""The length of a key before its expiry, which is a big-endian number of milliseconds."""
+VALID_MS = 60_000
 
 
 def signature(key: bytes, now: int, body: bytes) -> str:
@@ -39,11 +42,13 @@ class SignedCommands(NamedTuple):
         if sent is None:
             return False
         at = sent.partition(b" ")[0]
-        if at.isdigit() and len(at) < 20 and abs(self.clock() - int(at)) <= _VALID_MS:
-            wanted = signature(await self.key(), int(at), request.body)
-            if hmac.compare_digest(sent, wanted.encode()):
+        if at.isdigit() and len(at) < 20 and abs(self.clock() - int(at)) <= VALID_MS:
+            key = await self.key()
+            is_current = int.from_bytes(key[KEY_BYTES:]) > self.clock()
+            wanted = signature(key, int(at), request.body)
+            if is_current and hmac.compare_digest(sent, wanted.encode()):
                 return True
-        reason = "the signature is too old, or was made with a different database's key"
+        reason = "the signature is too old, or was made with a different database's key or Soma 0.8"
         raise RequestRejected(403, reason, closes=False)
 
 

@@ -59,6 +59,7 @@ class Hello(Struct, frozen=True, array_like=True):
     * `fragmentation`: whether it accepts fragmented messages. The handshake sets it.
     * `features`: those of `FEATURES` that a member has.
     * `release`: its version of Soma, which the handshake sets. Up to 0.8 it is empty.
+    * `key_proof`: shows that an operator can read the data directory (`bus/operator_key.py`).
     """
 
     role: Role
@@ -72,6 +73,7 @@ class Hello(Struct, frozen=True, array_like=True):
     fragmentation: bool = False
     features: Annotated[tuple[Name, ...], Meta(max_length=64)] = ()
     release: Name = ""
+    key_proof: Name = ""
 
 
 class Opening(Struct, frozen=True, array_like=True, tag="SOMA"):

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from pathlib import Path
+from types import EllipsisType
 
 from ._somart import SomaError
 from ._somart.asgi import AsgiApp
@@ -16,7 +17,7 @@ asgi = AsgiApp(PROGRAM)
 
 
 def open_app(
-    data: str | Path | None = ".soma_data",
+    data: str | Path | EllipsisType | None = ...,
     *,
     timers: bool = False,
     database: str | None = None,
@@ -33,7 +34,7 @@ def open_app(
     process has it open. A call that fails raises it too.
 
     `database` is the URL of a PostgreSQL database for the cells with `scale`, and `key_file` holds
-    the key of their encrypted slots. Unless `data` is None, SOMA_DATABASE_URL is the default.
+    the key of their encrypted slots. Without `data` and `database`, the store is that of a node.
     `settings` override the values in the environment.
     """
     return _open_app(
