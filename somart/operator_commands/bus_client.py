@@ -84,6 +84,7 @@ def with_bus(
     async def body() -> None:
         channel = await _dial(endpoint.address, role, _protection(secret, endpoint.tls))
         if channel is not None and endpoint.database:
+            await channel.abandon()
             raise SomaError("two stores are given: this node has its own data, so omit --database")
         if channel is not None:
             await use(channel)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, chdir, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -18,7 +18,7 @@ from somart.core.errors import SomaError
 from somart.core.executor.app import App, configured
 from somart.core.node.data_commands import run_data_command
 from somart.core.node.database_url import DatabaseUrl
-from somart.core.node.store_choice import choose_store
+from somart.core.node.store_choice import StoreChoice, choose_store
 from somart.core.protocols.wire.messages import IMPORT, Command, Done, Status
 from somart.core.txn.program import ProgramSpec
 from somart.data_commands.row_import import ImportRequest, ImportResponse, import_rows
@@ -151,10 +151,10 @@ def _connected(node: NodeEndpoint) -> Iterator[Transport]:
 @contextmanager
 def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Transport]:
     """Open the data that `soma serve` uses in a project, without running `init`, jobs or timers."""
-    from somart.core.node.lifespan import loaded_app, storage_of
+    from somart.core.node.lifespan import loaded_app, open_store
 
     spec = configured(compiled_program(entry_of(project)))
-    storage = storage_of(spec, ..., node.database or None, key)
+    storage = open_store(spec, _project_store(project, spec, node, key))
 
     @asynccontextmanager
     async def lifespan() -> AsyncIterator[App]:
@@ -197,11 +197,22 @@ def _status(response: Done | Status) -> Status:
     return response
 
 
+def _project_store(
+    project: Path, spec: ProgramSpec, node: NodeEndpoint, key: Path | None = None
+) -> StoreChoice:
+    """Return the store that `soma serve` would use in a project. Raises SomaError."""
+    key = key and key.absolute()
+    with chdir(project):
+        spec = replace(spec, modules=str(Path.cwd()), project=str(Path.cwd()))
+        store = choose_store(spec, None, node.database or None, key)
+        key = store.key_file and store.key_file.absolute()
+        return StoreChoice(store.data.absolute(), store.database, key)
+
+
 def _store_of(node: NodeEndpoint, spec: ProgramSpec) -> Path | NodeEndpoint | DatabaseUrl:
     """Return the store that an import without `--dry-run` would write to. Raises SomaError."""
     if project := project_of(node):
-        located = replace(spec, modules=str(project), project=str(project.absolute()))
-        store = choose_store(located, database=node.database or None)
+        store = _project_store(project, spec, node)
         return store.database or store.data
     if node.database or takes_http_commands(node.address):
         return choose_store(None, database=node.database or None).database or node

@@ -176,6 +176,10 @@ class Channel:
         self._frames.clear()
         self._scope.cancel()
 
+    async def abandon(self) -> None:
+        """Close a link on which `run` has not been called."""
+        await trio.aclose_forcefully(self._stream)
+
     def finish(self) -> None:
         """Close the link once the queue is sent, waiting `FAREWELL_SECONDS` for the peer."""
         self._finishing = True

@@ -21,7 +21,7 @@ _SEPARATOR = re.compile(r"[\s,]+(?=postgres(?:ql)?://)")
 SCHEMES = ("postgresql://", "postgres://")
 _ADDRESS_PARAMETERS = ("host=", "hostaddr=", "port=", "dbname=", "service=")
 _LOCAL_HOST = re.compile(r"(|localhost|127(\.\d+){3}|\[?::1\]?|(/|%2[Ff]).*)(:\d+)?")
-_ADDRESS = re.compile(r"(?>(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
+_ADDRESS = re.compile(r"(?>(?:\[[\w:.%]*\]|[\w.%-]*+)(?::\d+)?,?)*+(/[^/?]*)?")
 
 
 @dataclass(frozen=True, slots=True, repr=False)

@@ -22,7 +22,7 @@ from ..operations.log_format import split_level
 from ..schema.start import check_schema_once
 from ..schema.start_hook import StartHook
 from .startup import BackgroundWork, check_certificate, create_app
-from .store_choice import choose_store
+from .store_choice import StoreChoice, choose_store
 
 if TYPE_CHECKING:
     from types import EllipsisType
@@ -44,16 +44,25 @@ def storage_of(
 
     `data` is `...` for the default directory. With None and no `database`, it runs in memory.
     """
+    in_memory = data is None and database is None
+    named = None if data is ... else data
+    store = None if in_memory else choose_store(spec, named, database, key_file)
+    if key_file is not None and (store is None or store.database is None):
+        raise SomaError("`key_file` needs `database`; otherwise the key is soma.key in `data`")
+    if store is None:
+        return StandaloneEngine(cache=spec.manifest.cache or limits.CACHE_BYTES)
+    return open_store(spec, store, has_directory=data is not None)
+
+
+def open_store(
+    spec: ProgramSpec, store: StoreChoice, has_directory: bool = True
+) -> StandaloneEngine | DatabaseStorage:
+    """Return the storage of a store that has been chosen. Raises SomaError."""
     cache = spec.manifest.cache or limits.CACHE_BYTES
-    if data is None and database is None and key_file is None:
-        return StandaloneEngine(cache=cache)
-    store = choose_store(spec, None if data is ... else data, database, key_file)
-    if store.database is None or (data is None and database is None):
-        if key_file is not None:
-            raise SomaError("`key_file` needs `database`; otherwise the key is soma.key in `data`")
+    if store.database is None:
         engine: StandaloneEngine = parts.load("standalone").open_data_directory(store.data, cache)
         return engine
-    folder = None if data is None else store.data
+    folder = store.data if has_directory else None
     name = f"{os.environ.get('SOMA_NODE_ID') or socket.gethostname()}-{os.getpid()}"
     postgres = parts.load("postgres")
     settings = postgres.DatabaseSettings(store.database, folder, store.key_file, cache)

@@ -10,12 +10,10 @@ from somac.cli import run_command
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.node.database_url import DatabaseUrl
-from somart.core.node.lifespan import storage_of
 from somart.postgres.sharded.backup import database_snapshot
 from somart.postgres.store.connections.connection import connect
 from tests.backends.postgres.sharded_nodes import (
     BANK,
-    compiled,
     eventually,
     keys_of,
     node,
@@ -298,26 +296,3 @@ def test_a_row_that_is_too_large_for_an_index_is_stored_and_found(database_url):
 def test_an_unknown_parameter_is_named(database_url):
     with pytest.raises(SomaError, match="libpq has no parameter 'pgbouncer'"):
         put(f"{database_url}?sslmode=disable&pgbouncer=true", "")
-
-
-def test_an_empty_variable_causes_a_warning(monkeypatch, tmp_path, caplog):
-    monkeypatch.setenv("SOMA_DATABASE_URL", "")
-    storage_of(compiled(NOTES), tmp_path)
-    assert "SOMA_DATABASE_URL is set but empty" in caplog.text
-    with ServedNode(tmp_path, "a", "") as server:
-        server.wait_for_log("warning: SOMA_DATABASE_URL is set but empty")
-
-
-def test_a_restored_directory_is_not_silently_replaced_by_the_database(
-    tmp_path, database_url, monkeypatch, capsys
-):
-    warning = "this node reads and writes PostgreSQL"
-    backup, copy = str(tmp_path / "backup.json"), str(tmp_path / "copy")
-    monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
-    with ServedNode(tmp_path, "live", database_url) as live:
-        assert warning not in live.wait_ready().log
-        assert run_command(["backup", "-o", backup]) == 0
-    assert run_command(["restore", backup, "--data", copy]) == 0
-    assert "warning: unset SOMA_DATABASE_URL" in capsys.readouterr().err
-    with ServedNode(tmp_path, "trial", database_url, "--data", copy) as trial:
-        assert warning in trial.wait_ready().log

@@ -61,7 +61,7 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
 
 
 @pytest.mark.parametrize("is_dry_run", [False, True])
-def test_an_import_warns_if_only_the_environment_names_its_database(
+def test_an_import_uses_the_database_of_the_environment(
     is_dry_run, database_url, tmp_path, monkeypatch, capsys
 ):
     (tmp_path / "main.cell").write_text(SOURCE.replace("SHARD", ""))
@@ -70,10 +70,10 @@ def test_an_import_warns_if_only_the_environment_names_its_database(
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
     assert run_command(["import", ".", "users.csv", "--database", database_url]) == 0
-    assert "SOMA_DATABASE_URL" not in capsys.readouterr().err
-    target = [f"127.0.0.1:{free_port()}", "--dry-run"] if is_dry_run else ["."]
+    target = [".", "--dry-run"] if is_dry_run else ["."]
     assert run_command(["import", *target, "users.csv", "--existing", "keep"]) == 0
     printed = capsys.readouterr()
     assert "1 already stored" in printed.out
-    assert "because SOMA_DATABASE_URL is set" in printed.err
     assert PASSWORD not in printed.err
+    # An address names a store of its own, so the variable does not replace a node that is down.
+    assert run_command(["import", f"127.0.0.1:{free_port()}", "users.csv", "--dry-run"]) == 1

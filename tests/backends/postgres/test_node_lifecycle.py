@@ -152,12 +152,12 @@ def test_a_node_links_to_another_program(tmp_path, database_url):
 
 def test_a_watched_server_gets_the_url_in_its_environment(metronome, monkeypatch):
     started, url = [], closed_url()
-    monkeypatch.setenv("SOMA_DATABASE_URL", "")
+    monkeypatch.setenv("_SOMA_DATABASE_OPTION", "")
     monkeypatch.setattr(
         serve_reload, "serve_watching", lambda _, words, __: started.append(words) or 0
     )
     assert run_command(["serve", str(metronome), "--watch", "--database", url]) == 0
-    assert (started, os.environ["SOMA_DATABASE_URL"]) == ([[str(metronome)]], url)
+    assert (started, os.environ["_SOMA_DATABASE_OPTION"]) == ([[str(metronome)]], url)
 
 
 # --- errors at the start --------------------------------------------------------------------------
@@ -271,10 +271,3 @@ def test_soma_run_reports_an_unreachable_database(metronome, capfd):
     errors = capfd.readouterr().err
     assert "error" in errors
     assert PASSWORD not in errors
-
-
-def test_soma_run_warns_that_it_ignores_the_database(tmp_path, metronome, monkeypatch, capfd):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("SOMA_DATABASE_URL", closed_url())
-    assert run_command(["run", str(metronome), "count", "ticks"]) == 0
-    assert "`soma run` ignores SOMA_DATABASE_URL" in capfd.readouterr().err

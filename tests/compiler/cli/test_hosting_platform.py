@@ -27,7 +27,7 @@ SHOP = """cell Shop {
 
 @pytest.fixture(autouse=True)
 def environment(monkeypatch):
-    for name in ("PORT", "DATABASE_URL", "SOMA_DATABASE_URL", "SOMA_TRUSTED_PROXIES"):
+    for name in ("PORT", "DATABASE_URL", "SOMA_DATABASE_URL", "SOMA_DATA", "SOMA_TRUSTED_PROXIES"):
         monkeypatch.delenv(name, raising=False)
 
     def set_variables(**variables):
@@ -47,7 +47,7 @@ def test_the_platform_gives_the_port_and_the_database(environment, url):
     environment(PORT="5000", DATABASE_URL=url)
     options = parse("--platform --workers 2")
     assert (options.host, options.port, options.database.secret) == ("0.0.0.0", 5000, url)
-    assert not options.ignored_variables
+    assert not options.port_warning
 
 
 def test_explicit_options_win(environment):
@@ -84,20 +84,10 @@ def test_a_missing_or_bad_variable_is_an_error(environment, capsys, variables, m
     assert "hunter2" not in error
 
 
-@pytest.mark.parametrize(
-    ("line", "ignored"),
-    [
-        ("", ["PORT", "DATABASE_URL"]),
-        (f"-p 8080 --database {OTHER_URL}", ["PORT", "DATABASE_URL"]),
-        ("-p 5000", ["DATABASE_URL"]),
-        (f"-p 5000 --database {URL}", []),
-    ],
-)
-def test_only_unused_variables_are_reported(environment, line, ignored):
-    environment(PORT="5000", DATABASE_URL=URL)
-    warnings = parse(line).ignored_variables
-    assert list(warnings) == ignored
-    assert "hunter2" not in str(warnings)
+@pytest.mark.parametrize(("line", "warns"), [("", True), ("-p 8080", True), ("-p 5000", False)])
+def test_only_an_unused_port_is_reported(environment, line, warns):
+    environment(PORT="5000")
+    assert ("PORT is set but ignored" in parse(line).port_warning) == warns
 
 
 @pytest.mark.slow
@@ -131,10 +121,9 @@ def statuses_and_warnings(folder, source):
 @pytest.mark.slow
 def test_a_node_warns_once_of_what_it_ignores(cell, tmp_path, environment):
     environment(PORT="5000", DATABASE_URL=URL)
-    statuses, (port, database, proxy) = statuses_and_warnings(tmp_path, cell(SHOP))
+    statuses, (port, proxy) = statuses_and_warnings(tmp_path, cell(SHOP))
     assert statuses == [200, 200, 429]
     assert "PORT is set but ignored" in port
-    assert "DATABASE_URL is set but ignored, so data is stored on the local disk" in database
     assert "from 127.0.0.1 as one client, and ignores their X-Forwarded-For header" in proxy
     assert "SOMA_TRUSTED_PROXIES" in proxy
 

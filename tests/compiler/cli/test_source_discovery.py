@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli.base.process_setup import CliUsageError
-from somac.cli.base.source_discovery import program_path, split_words, stored_program
+from somac.cli.base.source_discovery import program_path, split_words
 from somac.cli.help_groups import SECTIONS
 
 MAIN = 'cell Main { on greet(name: String) { "Hello {name}" } on run() { 42 } }'
@@ -23,20 +23,10 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_project_entry_is_the_default_file(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert program_path(None) == stored_program(None) == "src/shop.cell"
-    assert program_path("other.cell") == stored_program("other.cell") == "other.cell"
+    assert program_path(None) == "src/shop.cell"
+    assert program_path("other.cell") == "other.cell"
     monkeypatch.chdir(project / "src")
     assert program_path(None) == "../src/shop.cell"
-
-
-def test_data_is_stored_in_the_project_directory(
-    project: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """Otherwise `run` in another directory would silently start with empty memory."""
-    monkeypatch.chdir(project / "src")
-    with pytest.raises(CliUsageError):
-        stored_program(None)
-    assert "`cd ..` first" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -59,10 +49,9 @@ def test_first_argument_is_a_file_outside_a_project(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     assert split_words(["greet", "Ada"]) == ("greet", ["Ada"])
-    for ask in (program_path, stored_program):
-        with pytest.raises(CliUsageError):
-            ask(None)
-        assert "pass a file, or run `soma new NAME`" in capsys.readouterr().err
+    with pytest.raises(CliUsageError):
+        program_path(None)
+    assert "pass a file, or run `soma new NAME`" in capsys.readouterr().err
 
 
 def test_missing_entry_file(project: Path, capsys: pytest.CaptureFixture[str]) -> None:

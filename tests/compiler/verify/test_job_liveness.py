@@ -224,7 +224,7 @@ def test_a_job_that_can_outlive_its_state_is_reported(cancel: str, codes: list[s
 
 def test_a_stuck_entity_is_noted_without_a_property() -> None:
     [note] = judged(PAY, DONE, toml="").diagnostics
-    assert (note.code, note.notes[0]) == ("N285", "soma run shop.cell pay a")
+    assert (note.code, note.notes[0]) == ("N285", "soma run --scratch --fresh shop.cell pay a")
 
 
 RESTOCKING = """

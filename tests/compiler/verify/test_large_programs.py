@@ -389,7 +389,7 @@ def test_rules_of_one_title_have_their_own_verdicts(project):
     project.edit("part1", "?? 0", "?? -1")
     project.edit("part1", "add1", "add0")
     verdicts = project.verdicts("--rule", "units")
-    assert "soma run main.cell Part1.add0" in project.out.replace("-- ", "")
+    assert " main.cell Part1.add0" in project.out.replace("-- ", "")
     assert verdicts == {"Part0: units": "proved", "Part1: units": "violated"}
     assert set(project.certified()) == {SEAT, "Part0: units"}
 

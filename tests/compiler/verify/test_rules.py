@@ -196,8 +196,8 @@ def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:
     path.write_text(text)
     [found] = explored(path, SearchBudget(seconds=2, query_share=0)).findings
     assert found.calls == (
-        f"soma run --user a {path} write a",
-        f"soma run --user b {path} read a",
+        f"soma run --scratch --fresh --user a {path} write a",
+        f"soma run --scratch --user b {path} read a",
     )
 
 
