@@ -82,7 +82,9 @@ class ClusterNode(Node):
     def start(self, *options: str) -> None:
         """Starts the process, and does not wait for it."""
         self.folder.mkdir(parents=True, exist_ok=True)
-        words = ["-p", str(self.port), "--data", str(self.data), "--node-id", self.name]
+        words = ["-p", str(self.port), "--node-id", self.name]
+        if "SOMA_DATABASE_URL" not in self.environment:
+            words += ["--data", str(self.data)]
         command = [sys.executable, "-m", PACKAGE, *words, "--quiet"]
         command += [*self.options, *options]
         if self.namespace:
