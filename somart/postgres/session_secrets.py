@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import secrets
 from collections.abc import Iterable
+from contextlib import suppress
 
 import msgspec
 
@@ -29,7 +30,8 @@ _IN_USE = "sessions in use"
 """The row that exists while the generated secret signs."""
 _MACHINE = "sessions machine"
 """The row with a salt, and a digest of the machine's secret, if that signs."""
-_SALT_BYTES = 32
+_RANDOM_BYTES = 32
+_NO_FILE = OSError, RuntimeError, UnicodeError
 
 _SET_VARIABLE = (
     f"set {SESSION_VARIABLE} on all nodes to the same random string "
@@ -68,55 +70,71 @@ async def signing_secret(spec: ProgramSpec, url: DatabaseUrl, pool: Pool) -> byt
     if not url.is_local:
         raise MissingSecret(f"sessions need a secret outside the database: {_SET_VARIABLE}")
     try:
-        own = user_secret("session-secret", secrets.token_urlsafe()).encode()
-    except (OSError, RuntimeError, UnicodeError) as error:
+        own = _own_secret()
+    except _NO_FILE as error:
         raise MissingSecret(f"cannot store a session secret ({error}): {_SET_VARIABLE}") from None
     if not await pool.execute(_SELECT, _MACHINE):
         await pool.execute(_INSERT, _IN_USE, b"")  # Soma 0.6 kept no such record
-        await pool.execute(_INSERT, _MACHINE, _machine_row(own, secrets.token_bytes(_SALT_BYTES)))
-    row = bytes((await pool.execute(_SELECT, _MACHINE))[0][0])
-    if row != _machine_row(own, row[:_SALT_BYTES]):
-        raise MissingSecret(
-            f"another machine or user has generated the session secret: {_SET_VARIABLE}. "
-            "Users then log in again"
-        )
-    return hmac.digest(own, b"sessions " + row, "sha256")  # each database has its own
+        await pool.execute(_INSERT, _MACHINE, _machine_row(own, secrets.token_bytes(_RANDOM_BYTES)))
+    rows = await pool.execute(_SELECT, _MACHINE)
+    if not rows or (secret := _machine_secret(bytes(rows[0][0]))) is None:
+        raise MissingSecret(f"another machine or user has the session secret: {_SET_VARIABLE}")
+    return secret
+
+
+def _own_secret() -> bytes:
+    return user_secret("session-secret", secrets.token_urlsafe()).encode()
 
 
 def _machine_row(own: bytes, salt: bytes) -> bytes:
     return salt + hmac.digest(own, b"check " + salt, "sha256")
 
 
+def _machine_secret(row: bytes) -> bytes | None:
+    """Return this user's secret for a database, or None if its row is somebody else's."""
+    with suppress(*_NO_FILE):
+        own = _own_secret()
+        if row == _machine_row(own, row[:_RANDOM_BYTES]):
+            return hmac.digest(own, b"sessions " + row, "sha256")
+    return None
+
+
 async def retired_secrets(pool: Pool, signing: bytes, is_configured: bool) -> list[SessionKey]:
     """Return the retired secrets for a node that signs with `signing`. Raises SomaError.
 
-    The first node retires the generated one, and takes over its predecessors.
+    The first node retires the generated ones, and takes over their predecessors.
     `[auth] secret`, which `is_configured`, takes over nothing.
     """
     rows = await pool.execute("select name, value, soma.now() from soma.secrets")
     values = {name: bytes(value) for name, value, _ in rows}
     if _GENERATED not in values:
         return []
-    generated = values[_GENERATED]
+    generated = {_IN_USE: values[_GENERATED]}  # by the row that exists while each one signs
+    machine = _machine_secret(values[_MACHINE]) if _MACHINE in values else None
+    if machine is not None and machine != signing:
+        generated[_MACHINE] = machine
     sealed = [
         msgspec.json.decode(value, type=SessionKey)
         for name, value in values.items()
         if name.startswith(_RETIRED)
     ]
-    predecessors = unseal(sealed, generated)
-    inherited = list(predecessors.values())
-    obsolete = [_row(item)[0] for item in predecessors]
-    if _IN_USE in values:
-        _, _, now = rows[0]
-        inherited.append(SessionKey(now, generated))
-        obsolete.append(_IN_USE)
+    _, _, now = rows[0]
+    inherited: list[SessionKey] = []
+    obsolete: list[str] = []
+    for marker, secret in generated.items():
+        predecessors = unseal(sealed, secret)
+        inherited += predecessors.values()
+        obsolete += [_row(item)[0] for item in predecessors]
+        if marker in values:
+            inherited.append(SessionKey(now, secret))
+            obsolete.append(marker)
     if is_configured:
         inherited = []
     # In this order, a node that starts meanwhile finds each secret in one of its two forms.
     for key in inherited:
         await pool.execute(_INSERT, *_row(seal(key, signing)))
     if obsolete:  # or a later dump would have a secret that still verifies
-        await pool.execute(_REPLACE, _GENERATED, secrets.token_bytes(len(generated)))
+        await pool.execute(_REPLACE, _GENERATED, secrets.token_bytes(_RANDOM_BYTES))
     for name in obsolete:
         await pool.execute(_DELETE, name)
     return [*inherited, *unseal(sealed, signing).values()]
