@@ -10,7 +10,7 @@ from ..core.txn.slots.file_store import loaded
 from ..core.txn.transaction import CURRENT
 from ..core.values import Value
 from ..core.values.byte_strings import TYPE as BINARY
-from ..core.values.file_names import file_name
+from ..core.values.file_names import base_name, file_name
 from ..core.values.file_references import FileReference, reference_of
 from .response_body import BodySink
 
@@ -55,7 +55,7 @@ class FileSink(BodySink):
         """Return the complete file, named by its response or else by its URL."""
         path = file_name(headers.get("content-disposition", "")) or unquote(urlsplit(url).path)
         return {
-            "name": path.replace("\\", "/").rpartition("/")[2],
+            "name": base_name(path),
             "content_type": headers.get("content-type") or BINARY,
             "content": self._content,
         }

@@ -1,4 +1,4 @@
-"""Where the host in a URL comes from, within one call."""
+"""Where the host in a URL, or the folder in a path, comes from within one call."""
 
 from __future__ import annotations
 
@@ -10,10 +10,13 @@ from ...frontend.ast_walk import children, supplied_names
 from ...frontend.catalogue.builtins import SETTING, builtins_marked
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body
+from ...resolve.code.call_syntax import literal_string
 from ..context import CheckContext
 
 _FIXES_HOST = re.compile(r"/[^/\\]|[^/]*[?#]|[^/]*[^/:]/|(?:[a-z]+:)?//[^/]+[/?#]", re.IGNORECASE)
 """Matches a beginning after which nothing can change the host."""
+_FIXES_FOLDER = re.compile(r"[./\\]*[^./\\]")
+"""Matches the beginning of a path that has a name. The runtime rejects any later `..`."""
 _TEXT_TYPES = ("String", "Any", "Map", "List", "Request")
 _KEEP_HOST = builtins_marked("keeps") | builtins_marked("leads") | {"get"}
 """The builtins whose result may begin like their first argument."""
@@ -21,6 +24,8 @@ _KEEP_HOST = builtins_marked("keeps") | builtins_marked("leads") | {"get"}
 
 class HostFlow:
     """Follows the beginning of one address backwards, to the parameters that clients fill."""
+
+    _fixed = _FIXES_HOST
 
     def __init__(self, context: CheckContext) -> None:
         self._context = context
@@ -95,7 +100,7 @@ class HostFlow:
         holes: list[n.Node] = []
         prefix = ""
         for part in self._pieces(body, text):
-            if _FIXES_HOST.match(prefix):
+            if self._fixed.match(prefix):
                 break
             if isinstance(part, str):
                 prefix += part
@@ -103,8 +108,12 @@ class HostFlow:
                 holes.append(part)
                 if not prefix and isinstance(part, n.Name) and self._ends_after_host(body, part):
                     break
-                prefix += "x"
+                prefix += self._stand_in(body, part)
         return holes
+
+    def _stand_in(self, body: Body, value: n.Node) -> str:
+        """Return the text that a value counts as, for what follows it."""
+        return "x"
 
     def _ends_after_host(self, body: Body, variable: n.Name) -> bool:
         """Return whether nothing that is appended to a local variable can change its host."""
@@ -112,11 +121,11 @@ class HostFlow:
             return False
         values = (list(self._pieces(*value)) for value in self.assigned(body, variable.name))
         beginnings = [
-            "".join(piece if isinstance(piece, str) else "x" for piece in pieces)
+            "".join(x if isinstance(x, str) else self._stand_in(body, x) for x in pieces)
             for pieces in values
             if pieces[:1] != [variable]  # `url = url + query` keeps the beginning
         ]
-        return bool(beginnings) and all(map(_FIXES_HOST.match, beginnings))
+        return bool(beginnings) and all(map(self._fixed.match, beginnings))
 
     def joined_parts(self, node: n.Node) -> list[n.Expr]:
         """Return the strings that a call of `concat` or `join` puts together, if they are known."""
@@ -149,3 +158,22 @@ class HostFlow:
                 yield default.value if isinstance(default, n.Str) and default.value else text
             case _:
                 yield text
+
+
+class FolderFlow(HostFlow):
+    """Does the same for the path of a file."""
+
+    _fixed = _FIXES_FOLDER
+
+    def _stand_in(self, body: Body, value: n.Node) -> str:
+        """A variable that may be `""` or `"./"` leaves the folder to what follows it."""
+        pending, seen = [(body, value)], set()
+        for owner, node in pending:  # grows during iteration
+            literal = literal_string(node)
+            if literal is not None and not _FIXES_FOLDER.match(literal):
+                return ""
+            if id(node) not in seen:
+                seen.add(id(node))
+                is_choice = isinstance(node, n.Name | n.If | n.Match | n.Block | n.ExprStmt)
+                pending += self._sources(owner, node) if is_choice else ()
+        return "x"

@@ -24,7 +24,7 @@ from .statements import check_statements
 from .strings import check_strings
 from .syntax import check_syntax
 from .undone_writes import check_undone_writes
-from .untrusted_urls import check_untrusted_urls
+from .untrusted_urls import check_untrusted_paths, check_untrusted_urls
 from .unused_values import check_unused_values
 from .unvalidated_input import check_stored_input
 from .variables import check_variables
@@ -47,6 +47,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_untrusted_urls(context)
+    yield from check_untrusted_paths(context)
     yield from check_misread_values(context)
     for body in context.bodies:
         yield from check_variables(context, body)

@@ -1,7 +1,7 @@
-"""Outgoing requests whose host a client can choose, which let it reach the service's network.
+"""Requests whose host, and files whose folder, a client can choose.
 
-The URL is followed backwards through variables, calls, jobs and slots. In `hooks[id].url`, only
-what the program writes to the field `url` of that slot counts.
+The URL or the path is followed backwards through variables, calls, jobs and slots. In
+`hooks[id].url`, only what the program writes to the field `url` of that slot counts.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
-from ..context import CheckContext
+from ...resolve.web.served_handlers import is_served
+from ..context import CheckContext, error
 from .findings import trap
-from .host_flow import HostFlow
+from .host_flow import FolderFlow, HostFlow
 
 _URL_POSITIONS = {"http_request": 1, "http_get": 0, "http_post": 0}
 _OPTION = "untrusted"
@@ -55,6 +56,20 @@ def check_untrusted_urls(context: CheckContext) -> Iterator[Diagnostic]:
         yield trap("A520", message, request.node, fix)
 
 
+def check_untrusted_paths(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield each use of a file whose path may begin with a client's value."""
+    program, effects = context.program, context.effects
+    flow = _UrlFlow(context, FolderFlow)
+    for use in effects.in_bodies(effects.graph.bodies, Effect.READ_FILE | Effect.WRITE_FILE):
+        entries = flow.client_entries(_Source(use.body, use.args[0])) if use.args else ()
+        # Whoever runs a script from the command line may name any file.
+        served = (body for body in entries if body.handler and is_served(program, body.handler))
+        if entry := next(served, None):
+            message = f"a client of '{entry.name}' can choose the folder that `{use.name}` uses"
+            fix = 'begin the path with a folder of its own, as in `"uploads/{name}"`'
+            yield error("E570", "untrusted_path", message, use.node, fix)
+
+
 def is_stored_by_client(context: CheckContext, body: Body, url: n.Node) -> bool:
     """Return whether the host of a URL may come from what a client has written to a slot."""
     flow = _UrlFlow(context)
@@ -64,16 +79,19 @@ def is_stored_by_client(context: CheckContext, body: Body, url: n.Node) -> bool:
 class _UrlFlow:
     """Finds where values come from. It does not tell the callers of a handler apart."""
 
-    def __init__(self, context: CheckContext) -> None:
+    def __init__(self, context: CheckContext, kind: type[HostFlow] = HostFlow) -> None:
         self._context = context
-        self._hosts = HostFlow(context)
+        self._hosts = kind(context)
 
     def client_entry(self, url: _Source) -> Body | None:
         """Return a handler through which a client may decide the host of `url`."""
-        for body, node, _ in self._origins([url]):
+        return next(self.client_entries(url), None)
+
+    def client_entries(self, address: _Source) -> Iterator[Body]:
+        """Yield the handlers through which a client may decide the beginning of an address."""
+        for body, node, _ in self._origins([address]):
             if isinstance(node, n.Name) and self._hosts.is_client_input(body, node.name):
-                return body
-        return None
+                yield body
 
     def slot_reads(self, url: _Source) -> Iterator[_Source]:
         """Yield the reads of slots from which a URL may come."""

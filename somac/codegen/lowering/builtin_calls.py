@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, Effect, std_name
 from ...frontend.expansion.typed_literals import is_inline_list
+from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
 from ...typecheck.rules.orders import KEYED
@@ -63,6 +64,10 @@ def builtin_call(
         kind = lowering.kinds.builtin(lowering.routine, target, name, args)
         if (typed := lowering.queries.ordered(name, args, waits, kind)) is not None:
             return typed
+    takes_path = args and target.builtin.effects & (Effect.READ_FILE | Effect.WRITE_FILE)
+    if takes_path and ".." in (path := literal_string(args[0]) or ""):
+        marked = f"{lowering.use('std')}.literal_path({string(path)})"
+        lowering.substitutes[id(args[0])] = PyExpr(marked, pure=True)
     declared = args[1] if len(args) > 1 else None
     if isinstance(declared, n.Str) and declared.type is not None:  # as in `from_json(text, T)`
         text = string(runtime_type(declared.type))

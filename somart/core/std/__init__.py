@@ -109,7 +109,15 @@ from .conversions import (
 from .conversions import print_ as print
 from .csv.csv_format import from_csv, to_csv, typed_from_csv
 from .environment import env
-from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
+from .files import (
+    literal_path,
+    read_csv,
+    read_file,
+    read_files,
+    typed_read_csv,
+    write_csv,
+    write_file,
+)
 from .job_key import call_key
 from .numbers.bits import (
     band,

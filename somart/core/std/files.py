@@ -1,15 +1,18 @@
 """File builtins, including those for CSV files. Paths are relative to the working directory.
 
-Operating system errors are returned as values: a Map with the key `error`.
+Operating system errors are returned as values: a Map with the key `error`. A path that
+leaves its folder is a rejection.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..context.external_effects import begin_effect
 from ..errors import type_error
+from ..ops import rejected
 from ..txn.outcomes.error_values import returned_error
 from ..txn.transaction import check_final
 from ..validation.codecs import current_codecs
@@ -19,6 +22,30 @@ from .csv.csv_format import csv_options
 from .csv.csv_records import CSVError
 
 Row = dict[str, Value]
+
+_LEADING_PARENTS = re.compile(r"(\.\.[/\\])*(\.\.\Z)?")
+_PARENT = re.compile(r"(^|[/\\])\.\. *([/\\]|\Z)")
+"""Windows also separates by backslashes, and ignores the spaces after a name."""
+
+
+def literal_path(path: str) -> Value:
+    """Mark a path that the program spells out in full, and which `confined` therefore accepts."""
+    return Path(path)
+
+
+def confined(path: Value, usage: str) -> Path:
+    """Return the path that a builtin is to use. Raises SomaError, with `usage` for a non-String.
+
+    Whichever way a value has come into a path, it can leave the folder before it only with a `..`.
+    So that may stand only at the start, and `soma check` keeps clients from choosing the start.
+    """
+    if isinstance(path, Path):
+        return path
+    if type(path) is not str:
+        raise type_error(usage)
+    if _PARENT.search(_LEADING_PARENTS.sub("", path, count=1)):
+        raise rejected(400, "the name of a file must not leave its folder with '..'")
+    return Path(path)
 
 
 def os_message(error: OSError | ValueError) -> str:
@@ -38,19 +65,18 @@ def _failure(error: OSError | ValueError) -> Row:
     return returned_error({"error": os_message(error)})
 
 
-def read_text(path: str, encoding: str | None = None) -> str:
+def read_text(path: Path, encoding: str | None = None) -> str:
     """Return the text of a file with its line ends unchanged. Raises OSError or ValueError."""
-    return decode_text(Path(path).read_bytes(), encoding, keep_line_ends=True)
+    return decode_text(path.read_bytes(), encoding, keep_line_ends=True)
 
 
 def read_file(*args: Value) -> Value:
     """Return a file's text (`read_file(path, encoding)`) or Bytes (`read_file(path, "bytes")`)."""
-    if not args or type(args[0]) is not str:
-        raise type_error("read_file(path)")
-    path, form = args[0], args[1] if len(args) > 1 else None
+    path = confined(args[0] if args else None, "read_file(path)")
+    form = args[1] if len(args) > 1 else None
     encoding = file_encoding(form)
     try:
-        return Path(path).read_bytes() if form == "bytes" else read_text(path, encoding)
+        return path.read_bytes() if form == "bytes" else read_text(path, encoding)
     except (OSError, ValueError) as error:
         return _failure(error)
 
@@ -65,32 +91,30 @@ def file_encoding(name: Value) -> str | None:
         raise type_error(f'read_file: {excerpt(name)} is neither "bytes" nor an encoding') from None
 
 
-def _write(path: str, content: str | bytes) -> bool | Row:
+def _write(path: Path, content: str | bytes) -> bool | Row:
     try:
-        Path(path).write_bytes(content if isinstance(content, bytes) else content.encode())
+        path.write_bytes(content if isinstance(content, bytes) else content.encode())
     except (OSError, ValueError) as error:
         return _failure(error)
     return True
 
 
 def write_file(*args: Value) -> Value:
+    path = confined(args[0] if len(args) > 1 else None, "write_file(path, content)")
     check_final("write_file")
     begin_effect()
-    if len(args) < 2 or type(args[0]) is not str:
-        raise type_error("write_file(path, content)")
     content = args[1]
-    return _write(args[0], content if type(content) is bytes else text(content))
+    return _write(path, content if type(content) is bytes else text(content))
 
 
 def read_csv(*args: Value) -> Value:
     """Return the rows of a file: `read_csv(path, options)`. Malformed CSV raises SomaError."""
     from .csv.csv_reader import BinaryData, decode_csv, read_rows
 
-    if not args or type(args[0]) is not str:
-        raise type_error("read_csv(path)")
+    path = confined(args[0] if args else None, "read_csv(path)")
     options = csv_options("read_csv", args[1:])
     try:
-        data = Path(args[0]).read_bytes()
+        data = path.read_bytes()
     except (OSError, ValueError) as error:
         return _failure(error)
     try:
@@ -107,38 +131,39 @@ def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
     from .csv.csv_typed_rows import read_typed_rows
 
     options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
+    file = confined(path, "read_csv(path, Row)")
     try:
-        content = decode_csv(Path(text(path)).read_bytes(), options.encoding)
+        content = decode_csv(file.read_bytes(), options.encoding)
         return read_typed_rows(content, options, row_type)
     except (CSVError, TextDecodingError) as error:
-        raise type_error(f"read_csv: {text(path)}, {error}") from None
+        raise type_error(f"read_csv: {path}, {error}") from None
     except (OSError, ValueError) as error:
-        raise type_error(f"read_csv: {text(path)}: {_failure(error)['error']}") from None
+        raise type_error(f"read_csv: {path}: {_failure(error)['error']}") from None
 
 
 def write_csv(*args: Value) -> Value:
     """Write rows under a header of all their columns. No rows give an empty file."""
     from .csv.csv_writer import write_rows
 
+    has_rows = len(args) > 1 and type(args[1]) is list
+    path = confined(args[0] if has_rows else None, "write_csv(path, list_of_maps)")
     check_final("write_csv")
     begin_effect()
-    if len(args) < 2 or type(args[0]) is not str or type(args[1]) is not list:
-        raise type_error("write_csv(path, list_of_maps)")
-    return _write(args[0], write_rows("write_csv", args[1]))
+    return _write(path, write_rows("write_csv", args[1]))
 
 
 def read_files(*args: Value) -> list[Value]:
     """Return up to `count` text files of a directory in name order, as Maps of `path` and
     `content`.
     """
-    if len(args) < 2 or type(args[0]) is not str or type(args[1]) is not int:
-        raise type_error("read_files(dir, count)")
+    has_count = len(args) > 1 and type(args[1]) is int
+    folder = confined(args[0] if has_count else None, "read_files(dir, count)")
     found: list[Value] = []
-    for path in _regular_files(args[0]):
+    for path in _regular_files(folder):
         if len(found) >= args[1]:
             break
         try:
-            found.append({"path": str(path), "content": read_text(str(path))})
+            found.append({"path": str(path), "content": read_text(path)})
         except TextDecodingError as error:
             if b"\0" not in path.read_bytes():  # binary files are skipped, damaged text is not
                 raise type_error(f"read_files: {path}, {error}") from None
@@ -147,8 +172,8 @@ def read_files(*args: Value) -> list[Value]:
     return found
 
 
-def _regular_files(directory: str) -> list[Path]:
+def _regular_files(directory: Path) -> list[Path]:
     try:
-        return sorted(p for p in Path(directory).iterdir() if p.is_file())
+        return sorted(p for p in directory.iterdir() if p.is_file())
     except (OSError, ValueError):
         return []

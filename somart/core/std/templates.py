@@ -11,7 +11,7 @@ from ..model.row_fields import fields_of
 from ..values.argument_checks import require_args
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
-from .files import os_message, read_text
+from .files import confined, os_message, read_text
 
 _PLACEHOLDER = re.compile(r"\{([^{}]*+)\}")
 
@@ -52,10 +52,9 @@ def load_template(*args: Value) -> str:
 
     Text inserted for one key is subject to replacement by the later keys.
     """
-    if not args or type(args[0]) is not str:
-        raise type_error("load_template expects a file path string")
+    path = confined(args[0] if args else None, "load_template expects a file path string")
     try:
-        content = read_text(args[0])
+        content = read_text(path)
     except TextDecodingError as error:
         raise type_error(f"cannot load '{args[0]}': {os_message(error)} ({error})") from error
     except (OSError, ValueError) as error:

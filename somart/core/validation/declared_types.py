@@ -19,6 +19,7 @@ from ..txn.slots.file_store import loaded
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
 from ..values.decimals import PATTERN, parse_decimal
+from ..values.file_names import base_name
 from ..values.file_references import reference_of
 from ..values.json_codec import InvalidJSON, parse_json, written_digits
 from ..values.markup import is_markup, plain
@@ -556,6 +557,8 @@ class FileType(RecordType):
     """The built-in `File`: an upload in a form, and elsewhere a record."""
 
     def convert(self, value: Value, direction: Direction) -> Value:
+        if direction == WIRE and type(value) is dict and type(value.get("name")) is str:
+            value = {**value, "name": base_name(value["name"])}  # as in a form
         content = value.get("content") if type(value) is dict else None
         if direction == OUT or not self.options.is_streamed or reference_of(content) is None:
             return super().convert(value, direction)

@@ -1,4 +1,4 @@
-"""The name of a file in a `Content-Disposition` header (RFC 6266)."""
+"""The names that other parties give to files, as in a `Content-Disposition` header (RFC 6266)."""
 
 from __future__ import annotations
 
@@ -18,6 +18,12 @@ def extended_file_name(header: str) -> str | None:
 def file_name(header: str) -> str:
     """Return the `filename*`, or else the `filename`, or else ""."""
     return extended_file_name(header) or _parameter(header, "filename")
+
+
+def base_name(path: str) -> str:
+    """Return the last part of a path from any system, or "" if that names no file."""
+    name = path.replace("\\", "/").rpartition("/")[2]
+    return "" if name in (".", "..") else name
 
 
 def _parameter(header: str, wanted: str) -> str:

@@ -13,7 +13,7 @@ from python_multipart.multipart import MultipartParser, parse_options_header
 
 from ...validation.forms import DISCARDED, Form, outer_name
 from ...values import Value
-from ...values.file_names import extended_file_name
+from ...values.file_names import base_name, extended_file_name
 from ...values.media_types import media_type_of
 from .incoming_body import too_large
 from .message import Request, RequestRejected
@@ -228,5 +228,5 @@ def _untyped_file(name: bytes, kind: str, content: bytes) -> dict[str, Value]:
 
 def _description(name: bytes, kind: str, size: int) -> dict[str, Value]:
     # The client chose the name, so the guessed type is as untrusted as one that it declares.
-    file_name = name.decode("utf-8", "replace")
+    file_name = base_name(name.decode("utf-8", "replace"))
     return {"name": file_name, "type": kind or media_type_of(file_name), "bytes": size}

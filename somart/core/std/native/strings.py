@@ -9,7 +9,7 @@ from ...errors import type_error
 from ...values.number_coercion import as_float, as_int
 from ...values.string_format import text
 from ...values.value_types import Value
-from ..files import read_text
+from ..files import confined, read_text
 from ..texts.strings import str_at, str_eq, str_len
 
 __all__ = [
@@ -62,7 +62,7 @@ def write_str(s: str) -> None:
 def read_file(path: str) -> str:
     """Return the text of a file, or `""` if it cannot be opened: native code tests for that."""
     try:
-        return read_text(path)
+        return read_text(confined(path, "read_file(path)"))
     except TextDecodingError as error:
         raise type_error(f"read_file: {path}, {error}") from None
     except (OSError, ValueError):
