@@ -185,6 +185,7 @@ class AuthSection(Frozen):
     session_hours: Positive = None
     session_max_hours: Positive = None
     session_cookie: Annotated[str | None, _COOKIE_NAME] = None
+    secure_cookies: bool | None = None
 
 
 class JwtSection(Frozen):

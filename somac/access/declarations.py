@@ -9,7 +9,12 @@ import json
 from collections.abc import Iterator, Sequence
 
 from ..frontend import nodes as n
-from ..frontend.declarations.identity_handlers import FIRST_LOGIN, LOGIN, identity_handlers
+from ..frontend.declarations.identity_handlers import (
+    FIRST_LOGIN,
+    LOGIN,
+    SESSION_ROLES,
+    identity_handlers,
+)
 from ..frontend.program import Program, sections
 from ..frontend.source import Span
 from ..manifest import Manifest, ProviderSection
@@ -87,6 +92,9 @@ def _authentication(program: Program, manifest: Manifest) -> Entry:
         if identity_handlers(program, kind):
             lines.append(f"a [{kind}] handler admits users")
             entry.required.append(fingerprint(v.apply(kind)))
+    if identity_handlers(program, SESSION_ROLES):
+        lines.append(f"a [{SESSION_ROLES}] handler gives the roles at each request")
+        entry.required.append(fingerprint(v.apply(SESSION_ROLES)))
     if claims := program.records.get(CLAIMS):
         lines += (f"the claim {part.name}: {part.type.span.text}" for part in claims.fields)
         entry.required.append(fingerprint(v.apply(signature(program, n.TypeRef(CLAIMS)))))

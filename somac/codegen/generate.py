@@ -15,6 +15,7 @@ from ..frontend.declarations.identity_handlers import (
     AUTHENTICATE,
     FIRST_LOGIN,
     LOGIN,
+    SESSION_ROLES,
     identity_handlers,
 )
 from ..frontend.linking.file_links import links_of
@@ -127,7 +128,7 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         ),
         **{
             kind: (cell.name, handler.name)
-            for kind in (LOGIN, FIRST_LOGIN)
+            for kind in (LOGIN, FIRST_LOGIN, SESSION_ROLES)
             for cell, handler in identity_handlers(program, kind)
         },
         "headers": tuple(

@@ -21,7 +21,7 @@ _KEEP_CLAIMS = (
     " that adds it, and in the one before you remove it"
 )
 _PARAMETER = re.compile(r"\{[^}]*\}")
-_KEEP_CREDENTIALS = ("hours", "session_hours", "session_max_hours", "old_secrets")
+_KEEP_CREDENTIALS = ("hours", "session_hours", "session_max_hours", "old_secrets", "secure_cookies")
 
 
 def policy_findings(versions: Versions) -> Iterator[MigrationFinding]:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
+from ..frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
 from ..frontend.program import Program
 from ..resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ..resolve.annotations.slot_annotations import slot_annotations
-from ..resolve.code.bodies import Body
+from ..resolve.code.bodies import Body, handler_body
 from ..resolve.code.jobs import is_outside
 from .pipelines import pipelines_of
 from .read_terms import Unplannable
@@ -29,6 +32,8 @@ def read_plan(program: Program, body: Body) -> r.Terms | str:
     trace = Trace(pipelines_of(program))
     try:
         trace.call(body, [trace.build.add(r.ARGUMENT, at) for at in range(len(body.params))])
+        if (roles := roles_handler(program)) is not None and roles.root is not body.root:
+            _trace_roles(trace, roles)
     except Unplannable as error:
         return str(error)
     except RecursionError:
@@ -39,6 +44,19 @@ def read_plan(program: Program, body: Body) -> r.Terms | str:
     if any(len(loops) > r.MOST_LOOPS for loops in terms.loops):
         return "its reads are nested too deeply"
     return terms or ""
+
+
+def roles_handler(program: Program) -> Body | None:
+    """Return the `[session_roles]` handler, which runs in the transaction of each request."""
+    handlers = identity_handlers(program, SESSION_ROLES)
+    return handler_body(*handlers[0]) if handlers else None
+
+
+def _trace_roles(trace: Trace, roles: Body) -> None:
+    build, caller = trace.build, trace.slots.caller
+    build.tests = ()  # they are read before the handler can return or fail
+    has_user = build.negated(build.is_unit(build.term(build.field(caller, "user"))))
+    build.under((has_user,), partial(trace.call, roles, [caller], as_system=True))
 
 
 def _uses_database(program: Program, body: Body) -> bool:

@@ -16,7 +16,7 @@ from ..core.txn.outcomes.caught_failures import as_helper
 from ..core.txn.outcomes.error_responses import with_error_rollback
 from ..core.txn.program import ProgramSpec
 from ..core.txn.slots.file_store import TESTED_READER, loaded
-from ..core.validation.claims import check_guards, stated_request
+from ..core.validation.claims import check_guards, stated_request, wire_claims
 from ..core.validation.codecs import TESTED_CODECS
 from ..core.validation.request_type import COMMAND_LINE, request_value
 from ..core.values import Value, text
@@ -60,7 +60,8 @@ class Scenario:
         self._clock = TestClock(self, has_secrets=False)
         self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
         self.cell: Cell = getattr(self.portal.value, cell.__name__)
-        self._request = request_value(COMMAND_LINE)
+        self._stated = request_value(COMMAND_LINE)
+        self._states_roles = False
         self._clock.job_errors.watch(self.portal.value)
         self._client: ScenarioClient | None = None
         self._doubles = partial(doubles_of, self.portal.value)
@@ -103,7 +104,8 @@ class Scenario:
     def as_user(self, user: Value, roles: Value = None, claims: Value = None, *_: Value) -> None:
         """Make the following calls as `user`, or anonymously if that is unit."""
         app = self.portal.value
-        self._request = stated_request(app.spec, app.codecs, user, roles, claims)
+        self._stated = stated_request(app.spec, app.codecs, user, roles, claims)
+        self._states_roles = roles is not None
         if self._client is not None:
             self._client.browser.cookies.clear()
 
@@ -116,7 +118,7 @@ class Scenario:
 
         client = self._client = self._client or self.portal.call(self._clock.step, connect)
         outgoing = client.browser.prepare(method, path, {} if options is None else options)
-        return self.portal.call(self._clock.step, client.send, outgoing, self._request)
+        return self.portal.call(self._clock.step, client.send, outgoing, self.test_request())
 
     def advance_clock(self, milliseconds: Value, *_: Value) -> None:
         """Move the clock, and run the timers and jobs that fall due."""
@@ -139,20 +141,28 @@ class Scenario:
         return SomaError(text(message))
 
     def test_request(self) -> Value:
-        """Return the value of a `Request` parameter."""
-        return dict(self._request)
+        """Return the value of a `Request` parameter, with the user's current roles."""
+        app, request = self.portal.value, dict(self._stated)
+        handler = app.spec.exposure.session_roles
+        if handler is None or self._states_roles or request["user"] is None:
+            return request
+        from ..core.http.access.session_roles import SessionRoles  # lazy: it loads the server
+
+        claims = wire_claims(app.spec, app.codecs, request["claims"])
+        roles = self.run(SessionRoles(app, handler).of, Identity(request["user"], (), claims))
+        return request_value(COMMAND_LINE) if roles is None else request | {"roles": list(roles)}
 
     # --- calls into the app -----------------------------------------------------------------------
 
     def call(self, cell: Cell, name: str, args: Sequence[Value]) -> Value:
         """Call a handler as the current caller, in a transaction of its own."""
-        info = cell.soma_handlers[name]
-        check_guards(info, self._request)
+        info, request = cell.soma_handlers[name], self.test_request()
+        check_guards(info, request)
         typed = self.portal.value.codecs.arguments(info, args)
         method = with_error_rollback(info, getattr(cell, info.method))
         if info.inner or name.startswith("_"):
             method = as_helper(method)
-        return self._run(cell, name, method, typed, Identity.of(self._request))
+        return self._run(cell, name, method, typed, Identity.of(request))
 
     def remote(self, target: Any) -> Any:
         """Return a proxy for a cell, slot or builtin, each of whose calls is a transaction."""

@@ -11,7 +11,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, NamedTuple
 
 import jwt
@@ -81,10 +81,7 @@ class TokenIssuer:
         require_type(decoded["header"], {}, _TYPES)
         claims = decoded["payload"]
         identity = _identity(token, claims, "sub", ["roles"], 0)
-        identity = identity._replace(
-            is_operator=OPERATOR in identity.roles,
-            is_read_only_operator=READ_ONLY_OPERATOR in identity.roles,
-        )
+        identity = identity._replace(is_own=True)
         if type(claims.get("gen")) is int:
             identity = identity._replace(generation=claims["gen"])
         return identity
@@ -145,14 +142,16 @@ class IdentityProvider:
         if algorithm == _OWN_ALGORITHM and "secret" in self._section:
             keys = [self._section["secret"]]
         elif type(algorithm) is str and algorithm in self.keys.algorithms:
-            keys = await self.keys.find(key_id, algorithm, claims if self._tenants else None)
+            find = partial(self.keys.find, key_id, algorithm, claims if self._tenants else None)
+            keys = await find()
+            if _is_signed(token, algorithm, keys):
+                return
+            if keys:  # a provider may replace a key without giving it a new id
+                keys = await find(is_retry=True)
         else:
             raise jwt.InvalidAlgorithmError(f"the algorithm (alg) {algorithm!r} is not accepted")
-        for key in keys:
-            with suppress(jwt.InvalidSignatureError):  # without `kid`, it may be any of the keys
-                bound_key = jwt.Key.load(key, str(algorithm), jws=_SIGNATURES)
-                _SIGNATURES.decode(token, bound_key, [str(algorithm)])
-                return
+        if _is_signed(token, str(algorithm), keys):
+            return
         unknown = (
             f"the issuer has no {algorithm} key with the id (kid) {key_id!r}; see `algorithms`"
         )
@@ -316,6 +315,15 @@ def require_type(header: Json, claims: Json, accepted: Sequence[str]) -> None:
         raise jwt.InvalidTokenError(f"the type (typ) {header.get('typ')!r} is not accepted")
     if "/event/backchannel-logout" in str(claims.get("events")):  # its header need not say so
         raise jwt.InvalidTokenError("the type (typ) is that of a logout token")
+
+
+def _is_signed(token: str, algorithm: str, keys: Sequence[Any]) -> bool:
+    """Return whether one of the keys has signed a token. Without `kid`, it may be any of them."""
+    for key in keys:
+        with suppress(jwt.InvalidSignatureError):
+            _SIGNATURES.decode(token, jwt.Key.load(key, algorithm, jws=_SIGNATURES), [algorithm])
+            return True
+    return False
 
 
 def _identity(

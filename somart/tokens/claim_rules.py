@@ -14,6 +14,8 @@ Log = Callable[[str], None] | None
 _ANY = "*"
 _OTHER_PURPOSES = {"token_use": "id", "typ": ("ID", "Logout", "Refresh", "Offline"), "cnf": _ANY}
 """Marks of tokens that are no bearer access tokens. `cnf` binds one to a key (RFC 7800)."""
+_PENDING = {"sts": "pending"}
+"""Clerk's mark of a session whose holder must still replace a password or join an organization."""
 _ANONYMOUS = {"is_anonymous": True, "firebase.sign_in_provider": "anonymous"}
 _ADDRESS = re.compile(r"(^|[/.])(email|phone|phone_number)$")
 _TRUE = (True, "true", "True", "1")
@@ -60,6 +62,8 @@ class ClaimRules:
             raise jwt.InvalidTokenError(f"the claim '{name}' is not {wanted!r} (`require_claims`)")
         for name in _matching(claims, self._section.get("reject_claims", {})):
             raise jwt.InvalidTokenError(f"the claim '{name}' matches `reject_claims`")
+        if any(name not in self._required for name in _matching(claims, _PENDING)):
+            raise jwt.InvalidTokenError("the sign-in is incomplete: the claim 'sts' is 'pending'")
         if any(_matching(claims, _ANONYMOUS)):
             self._admit_anonymous()
         merged = {**claims, **{name: claim_at(claims, path) for name, path in self._mapped.items()}}

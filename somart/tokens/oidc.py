@@ -91,15 +91,20 @@ class ProviderKeys:
         self._fetching = trio.Lock()
 
     async def find(
-        self, key_id: str | None, algorithm: str, claims: Mapping[str, Any] | None
+        self,
+        key_id: str | None,
+        algorithm: str,
+        claims: Mapping[str, Any] | None,
+        is_retry: bool = False,
     ) -> list[Any]:
         """Return the keys that may have signed a token, after fetching them if necessary.
 
-        Raises RequestRejected (503) if there is none and the provider is unavailable, because the
-        token may well be valid.
+        In a retry, none of the cached keys has fitted. Raises RequestRejected (503) if there is no
+        key and the provider is unavailable, because the token may well be valid.
         """
         found = self._cached(key_id, algorithm, claims)
-        if found and (self._age() < limits.JWKS_FRESH_SECONDS or self._fetching.locked()):
+        are_usable = self._age() < limits.JWKS_FRESH_SECONDS or self._fetching.locked()
+        if found and are_usable and not is_retry:
             return found
         await self._refresh_once()
         found = self._cached(key_id, algorithm, claims)
@@ -136,7 +141,7 @@ class ProviderKeys:
         return [key.public_key for key in named if key.may_sign(claims)]
 
     async def _refresh(self) -> None:
-        # Anybody can send unknown key ids, so fetches for them are spaced out, as are retries.
+        # Anybody can send unknown key ids and wrong signatures, so those fetches are spaced out.
         is_early = self._age() < limits.JWKS_FRESH_SECONDS
         try:
             with trio.fail_after(limits.JWKS_FETCH_SECONDS):

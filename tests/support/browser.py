@@ -22,12 +22,18 @@ QUIET = [
 
 
 @contextmanager
-def opened_browser() -> Iterator[Browser]:
-    """A browser without windows, which calls nobody by itself."""
+def opened_browser(restores_pages: bool = False) -> Iterator[Browser]:
+    """A browser without windows, which calls nobody by itself.
+
+    If it `restores_pages`, it keeps its back/forward cache, which Playwright otherwise turns off.
+    """
     with sync_playwright() as playwright:
         as_root = os.geteuid() == 0
         opened = playwright.chromium.launch(
-            executable_path=CHROMIUM, args=QUIET, chromium_sandbox=not as_root
+            executable_path=CHROMIUM,
+            args=QUIET,
+            chromium_sandbox=not as_root,
+            ignore_default_args=["--disable-back-forward-cache"] if restores_pages else [],
         )
         yield opened
         opened.close()

@@ -1,4 +1,4 @@
-"""Checks of the handlers marked `authenticate`, `login` and `first_login`, and of login paths."""
+"""Checks of the handlers that identify a caller or give its roles, and of login paths."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.identity_handlers import (
     AUTHENTICATE,
@@ -13,6 +14,7 @@ from ...frontend.declarations.identity_handlers import (
     FIRST_LOGIN,
     IDENTITY_KINDS,
     LOGIN,
+    SESSION_ROLES,
     identity_handlers,
     identity_kind,
     users_slot,
@@ -29,6 +31,7 @@ from ..context import CheckContext, error
 Problems = Iterator[tuple[str, str]]
 
 _KIND = "invalid_properties"
+_FOR_ROLES = Effect.REPEATABLE | Effect.INDIRECT_CALL | Effect.PRINT
 _HTTP_TOKEN = re.compile(r"[A-Za-z0-9_.-]+")
 
 
@@ -36,6 +39,7 @@ def check_identity_handlers(context: CheckContext) -> Iterator[Diagnostic]:
     """Report invalid handlers, and the handlers and routes that `[auth.login]` leaves unused."""
     program, providers = context.program, context.manifest.login
     yield from identity_errors(program)
+    yield from _ignored_roles(context)
     if not providers:
         for _, handler in identity_handlers(program, LOGIN, FIRST_LOGIN):
             message = f"handler '{handler.name}' never runs: soma.toml has no login provider"
@@ -49,6 +53,29 @@ def check_identity_handlers(context: CheckContext) -> Iterator[Diagnostic]:
         if route.path in paths:
             message = f"the path {route.path} belongs to a login provider in soma.toml"
             yield error("E406", _KIND, message, route, "choose another path")
+
+
+def _ignored_roles(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the roles of a login that a `[session_roles]` handler would replace unread."""
+    handlers = identity_handlers(context.program, SESSION_ROLES)
+    if not handlers or _may_read_roles(handler := handlers[0][1]):
+        return
+    for use in context.effects.in_bodies(context.bodies):
+        match use.args:
+            case (_, n.ListLit(()) | n.Unit(), *_):
+                continue
+            case (_, roles, *_) if use.name in ("sign_in", "issue_token"):
+                message = f"these roles are ignored, because '{handler.name}' gives the roles"
+                fix = f"pass `[]`, or let '{handler.name}' read them as `caller.roles`"
+                yield error("E406", _KIND, message, roles, fix)
+
+
+def _may_read_roles(handler: n.Handler) -> bool:
+    """Return whether a handler uses more of its caller than the user and the claims."""
+    nodes = list(walk(handler.body))
+    others = {id(x.target) for x in nodes if isinstance(x, n.Field) and x.name != "roles"}
+    names = {x.name for x in nodes if isinstance(x, n.Name) and id(x) not in others}
+    return any(param.name in names for param in handler.params)
 
 
 def identity_errors(program: Program) -> Iterator[Diagnostic]:
@@ -65,6 +92,8 @@ def _problems(program: Program, cell: n.Cell, handler: n.Handler, kind: str) -> 
         yield "cannot have a route or an access rule", "to require a login, write only `user`"
     if not any(cell is live for live in program.live):
         yield "is not in a top-level cell", "move it there"
+    if kind == SESSION_ROLES and SESSION_ROLES not in handler.annotations:
+        yield "names roles in its annotation", "to require a role, write `role(…)` on a route"
     if sum(note.partition("(")[0] in IDENTITY_KINDS for note in handler.annotations) > 1:
         yield "has a second annotation of this sort", "write one handler for each"
     effects = effects_of(program).summary(handler_body(cell, handler))
@@ -76,7 +105,15 @@ def _problems(program: Program, cell: n.Cell, handler: n.Handler, kind: str) -> 
         if effects & Effect.TRANSACTIONAL and not has_effects(handler):
             fix = "add `effects` to its annotations, or move the write into a route"
             yield "may write, but also runs for GET requests", fix
+    elif kind == SESSION_ROLES:
+        yield from _hook_problems(program, handler, kind)
+        if not _is_role_list(handler.returns):
+            yield "must return the roles", "write `-> List<String>`"
+        if effects & ~_FOR_ROLES or OUTSIDE in handler.annotations:
+            fix = "store the roles in a slot from a route or a job, and only read them here"
+            yield "runs in every request, so it may only read slots, settings and the clock", fix
     else:
+        yield from _hook_problems(program, handler, kind)
         yield from _login_problems(program, cell, handler, kind)
         if effects & Effect.SIGN_IN:
             yield "calls `sign_in`", "remove it: a [login] handler returns the session's Caller"
@@ -103,11 +140,21 @@ def _credential_problems(program: Program, handler: n.Handler) -> Problems:
         yield "must return the caller", f"write `-> {CALLER_TYPE}?`, or `user` to require a login"
 
 
-def _login_problems(program: Program, cell: n.Cell, handler: n.Handler, kind: str) -> Problems:
+def _hook_problems(program: Program, handler: n.Handler, kind: str) -> Problems:
+    """Check a handler of which a program has one, and which takes the caller."""
     if (first := identity_handlers(program, kind)[0][1]) is not handler:
         yield f"duplicates '{first.name}'", "keep only one"
     if len(handler.params) != 1 or not _is_caller(program, handler.params[0].type):
         yield "must take only the caller", f"write `on {handler.name}(caller: {CALLER_TYPE})`"
+
+
+def _is_role_list(declared: n.TypeRef | None) -> bool:
+    if declared is None or declared.optional:
+        return False
+    return declared.name == "List" and [item.name for item in declared.args] == ["String"]
+
+
+def _login_problems(program: Program, cell: n.Cell, handler: n.Handler, kind: str) -> Problems:
     if kind == LOGIN:
         if names_of(handler, LOGIN):
             yield "runs for every provider", "write `[login]`, and test `caller.claims.iss`"

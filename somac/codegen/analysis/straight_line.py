@@ -15,7 +15,7 @@ from somart.core.model.read_plan import Terms
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...plan.pipelines import Instance, pipelines_of
-from ...plan.read_plans import read_plan
+from ...plan.read_plans import read_plan, roles_handler
 from ...plan.read_tracing import READING
 from ...resolve.access.policies import policies_at
 from ...resolve.code.bodies import Body
@@ -51,7 +51,9 @@ class StraightLineCode:
             is_outer = (
                 id(routine.cell) in self._live and id(routine.body) not in self.routines.inner
             )
-            has_plan = is_outer and routine.handler is not None
+            roles = roles_handler(self._program)
+            gives_roles = roles is not None and roles.root is routine.body
+            has_plan = gives_roles or (is_outer and routine.handler is not None)
             self._plans[routine] = read_plan(self._program, routine.source) if has_plan else ""
         return self._plans[routine]
 

@@ -14,6 +14,7 @@ from ...frontend.program import Program, per_program
 from ...plan.costs import ProgramCosts
 from ...plan.isolated_cells import plans_for
 from ...plan.program_plans import ProgramPlans
+from ...plan.read_plans import roles_handler
 from ...plan.verdicts import Cost
 from ...resolve.annotations.scale_settings import BOUNDED
 from ...resolve.code.bodies import Body
@@ -40,6 +41,9 @@ def _costs_by_plans(_program: Program) -> dict[ProgramPlans, ProgramCosts]:
 
 def may_read_much(program: Program, body: Body) -> bool:
     """Return whether a handler's reads grow with the data or its arguments, or exceed a page."""
+    roles = roles_handler(program)  # it reads in the same statement
+    if roles is not None and roles.root is not body.root and may_read_much(program, roles):
+        return True
     cost = _cost(program, body)
     rows = cost.rows.constant
     return bool(cost.growth) or rows is None or rows > ROWS_PER_PAGE

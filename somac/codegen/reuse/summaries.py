@@ -20,6 +20,7 @@ from ...plan.isolated_cells import isolated_cells
 from ...plan.key_fields import key_field
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
+from ...plan.read_plans import roles_handler
 from ...resolve.access.policies import policies_of
 from ...resolve.access.protected_flow import protected_flow
 from ...resolve.access.rights import rights_of
@@ -161,6 +162,8 @@ class Summaries:
             yield enforced_access(program, routine.handler)
             yield rate_limits_of(program, body.cell, routine.handler)
             yield self._context.responses.events(routine)
+            if roles_handler(program) is not None:  # its reads are in every plan
+                yield self._context.straight_line.plan(routine), may_read_much(program, body)
             if self._streams_files:  # any job or record may then add a file to a result
                 yield may_read_much(program, body), row_bound(program, body)
         elif body.kind in ("rule", "invariant"):  # any record may have renamed a field

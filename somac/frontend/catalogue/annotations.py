@@ -106,6 +106,9 @@ http-errors#custom-error-responses
 http-errors#failures-and-responses
     commit_on_error         HANDLER        it means to keep its writes with an error status
 
+sessions#current-roles
+    session_roles           HOOK           gives the roles of a session, at each request
+
 sessions#tokens-in-a-slot
     authenticate            HOOK           finds the caller for a credential
 

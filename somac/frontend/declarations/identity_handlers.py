@@ -15,7 +15,8 @@ from ..program import Program, sections, slots_of
 from ..source import Source, Span
 
 AUTHENTICATE, LOGIN, FIRST_LOGIN = "authenticate", "login", "first_login"
-IDENTITY_KINDS = (AUTHENTICATE, LOGIN, FIRST_LOGIN)
+SESSION_ROLES = "session_roles"
+IDENTITY_KINDS = (AUTHENTICATE, LOGIN, FIRST_LOGIN, SESSION_ROLES)
 CALLER_TYPE = "Caller"
 
 _RECORD = "cell type Caller { user: String, roles: List<String> = [], claims: Map = {} }"

@@ -189,7 +189,7 @@ JWKS_STALE_SECONDS = 6 * 3_600
 """How long a provider's keys are cached, and how long they are used while it is unavailable."""
 
 JWKS_REFETCH_SECONDS = 5
-"""The least interval between fetches for unknown key ids, and after a failed fetch."""
+"""The least interval between fetches for unknown keys or signatures, and after a failed fetch."""
 
 JWKS_FETCH_SECONDS = 5.0
 JWKS_BYTES = 1024 * 1024

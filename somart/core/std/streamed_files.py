@@ -20,11 +20,7 @@ from .texts.strings import len_
 
 _MEDIA_TYPE = re.compile(r"[\w.+-]{1,100}/[\w.+-]{1,100}( ?;[ -~]{0,200})?", re.ASCII)
 _LONGEST_NAME = 255
-_UNTRUSTED = {
-    "X-Content-Type-Options": "nosniff",
-    "Content-Security-Policy": "sandbox",
-    "Cache-Control": "private, no-cache",
-}
+_UNTRUSTED = {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": "sandbox"}
 """A client chose the content and its type, so it must run no script on the program's origin."""
 
 

@@ -213,3 +213,33 @@ def test_a_policy_with_a_cookie_or_a_token(serving, page, tmp_path, has_cookie):
         if has_cookie:
             post(client, "leave", ann)
             assert client.get("mine", headers=ann).json() == {"user": None, "notes": []}
+
+
+STAFF = """cell Notes {
+    memory { notes: Map<String, String> }
+    policy "for admins" for key in notes { contains(caller.roles, "admin") }
+    on note() -> Map [GET "/note", user] { { text: notes["a"] } }
+    on write() [POST "/note", role(admin)] { notes.set("a", "hi") }
+    on me(req: Request) [GET "/me", user] { req.roles }
+}
+cell Staff {
+    memory { granted: Map<String, List<String>> [public] }
+    on roles_of(caller: Caller) -> List<String> [session_roles] { granted[caller.user] ?? [] }
+    on login() [POST "/login", public] { sign_in("ann") }
+    on logout() [POST "/logout", user] { sign_out() }
+    on grant(roles: List<String>) [PUT "/roles", public] { granted.set("ann", roles) }
+}"""
+
+
+def test_the_roles_of_a_session_come_with_the_statement(serving, page, tmp_path):
+    (tmp_path / "main.cell").write_text(STAFF)
+    with serving(tmp_path, "") as client:
+        ann = {"Cookie": client.post("login").headers["set-cookie"].partition(";")[0]}
+        assert page(client, "note", ann) == {"text": None}
+        client.put("roles", json=["admin"]).raise_for_status()
+        post(client, "note", ann)
+        assert page(client, "note", ann) == {"text": "hi"}
+        assert page(client, "me", ann) == ["admin"]
+        client.put("roles", json=[]).raise_for_status()
+        assert client.get("note", headers=ann).json() == {"text": None}
+        assert page(client, "note", ann) == {"text": None}

@@ -86,7 +86,7 @@ def test_a_login_sets_an_http_only_session_cookie(shop: Served) -> None:
     assert login(shop, "coffee").status == 401
     answer = login(shop)
     attributes = answer.headers["set-cookie"].split("; ")[1:]
-    assert attributes == ["Path=/", "Max-Age=1209600", "HttpOnly", "SameSite=Lax"]
+    assert attributes == ["Path=/", "Max-Age=1209600", "HttpOnly", "SameSite=Lax", "Secure"]
     session = cookie_of(answer)
     assert shop.ask("GET", "/mine", headers=session).json == {"result": "ann"}
     assert shop.ask("GET", "/mine", headers=session).headers["cache-control"] == "private, no-cache"
@@ -137,9 +137,9 @@ def test_behind_https_the_cookie_is_secure(shop: Served) -> None:
     assert behind.headers["set-cookie"].endswith("; Secure")
     session = {**https, **cookie_of(behind)}
     assert shop.ask("GET", "/mine", headers=session, sender="10.0.0.1").status == 200
-    assert (
-        "Secure" not in shop.ask("POST", "/login", body, https, "192.0.2.1").headers["set-cookie"]
-    )
+    unlisted = shop.ask("POST", "/login", body, https, "192.0.2.1").headers["set-cookie"]
+    assert unlisted.startswith("app_session=")
+    assert unlisted.endswith("; Secure")
 
 
 @pytest.mark.slow
@@ -291,7 +291,7 @@ def test_an_outer_server_reports_the_scheme() -> None:
     request = request_of(scope, b"")
     shop = Served(SHOP, MANIFEST, {**ENVIRONMENT, "KEYS": KEYS})
     response = trio.run(shop.site.respond, request, False, client_address(scope))
-    assert dict(response.headers)["Set-Cookie"].endswith("; Secure")
+    assert dict(response.headers)["Set-Cookie"].startswith("__Host-")
     scope["scheme"] = "http"
     response = trio.run(shop.site.respond, request_of(scope, b""), False, client_address(scope))
-    assert "Secure" not in dict(response.headers)["Set-Cookie"]
+    assert not dict(response.headers)["Set-Cookie"].startswith("__Host-")

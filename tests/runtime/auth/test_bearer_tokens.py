@@ -8,6 +8,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import jwt
 import pytest
 import trio
+from cryptography.hazmat.primitives.asymmetric import ec
 from trio.testing import MockClock
 
 from somart.core.base import limits
@@ -190,6 +191,27 @@ def test_keys_are_cached_and_rotated_at_a_bounded_rate(provider):
         provider.published = ["ec"]
         clock.jump(limits.JWKS_FRESH_SECONDS)
         assert await status(served, provider.token()) == 401
+
+    trio.run(main, clock=clock)
+
+
+def test_a_key_that_is_replaced_under_its_id_is_fetched_at_a_bounded_rate(provider, monkeypatch):
+    clock, served = MockClock(), provider.served
+    provider.published = ["ec"]
+
+    def token_of_new_key():
+        monkeypatch.setitem(KEYS, "ec", ec.generate_private_key(ec.SECP256R1()))
+        return provider.token("ec")
+
+    async def main():
+        former = provider.token("ec")
+        assert await status(served, former) == 200
+        clock.jump(1)
+        assert await status(served, token_of_new_key()) == 200
+        assert {await status(served, x) for x in (former, former, token_of_new_key())} == {401}
+        assert provider.fetches == 2
+        clock.jump(limits.JWKS_REFETCH_SECONDS)
+        assert await status(served, provider.token("ec")) == 200
 
     trio.run(main, clock=clock)
 
@@ -422,6 +444,7 @@ def with_claims(settings, claims, path="/claims"):
         ("audience = false", {"aud": None}, {}),
         ("", *({"firebase": {"sign_in_provider": way}} for way in ("password", "anonymous"))),
         ("", {"token_use": "access"}, {"token_use": "id"}),
+        ("", {"sts": "active"}, {"sts": "pending"}),
         ("", {"typ": "Bearer"}, {"typ": "ID"}),
         ("", {}, {"cnf": {"jkt": "thumbprint"}}),
         ('require_claims = { token_use = "id" }', {"token_use": "id"}, {}),

@@ -2,91 +2,22 @@
 
 from __future__ import annotations
 
-import getpass
 import http.client
 import re
-import shutil
 import socket
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+from tests.runtime.http.nginx import PAGE, needs_nginx, nginx_before
 from tests.runtime.http.socket_nodes import HANDSHAKE, node, read_until
 from tests.support.browser import CHROMIUM, opened_browser
 from tests.support.commands import SOMA, run_soma
-from tests.support.nodes import Node
 from tests.support.paths import ROOT
-from tests.support.ports import free_port
-from tests.support.waiting import wait_until
 
-PAGE = ROOT / "docs" / "reference" / "deployment-files.md"
-NGINX = shutil.which("nginx", path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin")
-
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(NGINX is None, reason="needs the command `nginx`"),
-]
-
-AROUND = """
-daemon off;
-master_process off;
-pid PREFIX/pid;
-user USER;
-error_log PREFIX/error.log;
-events {}
-http {
-    access_log off;
-    client_body_temp_path PREFIX/body;
-    proxy_temp_path PREFIX/proxy;
-    fastcgi_temp_path PREFIX/fastcgi;
-    uwsgi_temp_path PREFIX/uwsgi;
-    scgi_temp_path PREFIX/scgi;
-    server {
-        listen 127.0.0.1:PORT;
-        LOCATIONS
-    }
-}
-"""
-
-
-def configuration(folder: Path, port: int, running: Node, bare: bool) -> str:
-    """Return the documented nginx configuration, adapted to these ports and to loopback."""
-    shown = re.search(r"^```nginx\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
-    assert shown is not None
-    sockets = running.socket_port
-    locations = shown[1].replace(":8080", f":{running.port}").replace(":8081", f":{sockets}")
-    if bare:
-        locations = re.sub(r"proxy_set_header .*", "", locations)
-    text = AROUND.replace("PREFIX", str(folder)).replace("USER", getpass.getuser())
-    if (folder / "tls.pem").exists():
-        locations += f"ssl_certificate {folder}/tls.pem; ssl_certificate_key {folder}/tls.pem;"
-        text = text.replace("PORT", "PORT ssl")
-    return text.replace("PORT", str(port)).replace("LOCATIONS", locations)
-
-
-@contextmanager
-def nginx_before(running: Node, folder: Path, bare: bool = False) -> Iterator[int]:
-    """Run nginx as a subprocess and yield its port. It uses TLS if `folder` has `tls.pem`."""
-    port = free_port()
-    file = folder / "nginx.conf"
-    file.write_text(configuration(folder, port, running, bare), "utf-8")
-    process = subprocess.Popen([str(NGINX), "-p", str(folder), "-c", str(file)])
-
-    def is_listening() -> bool:
-        assert process.poll() is None, (folder / "error.log").read_text()
-        with socket.socket() as client:
-            return client.connect_ex(("127.0.0.1", port)) == 0
-
-    try:
-        wait_until(is_listening, "nginx listens")
-        yield port
-    finally:
-        process.terminate()
-        process.wait(timeout=60)
+pytestmark = [pytest.mark.slow, needs_nginx]
 
 
 def test_a_node_behind_nginx(tmp_path: Path) -> None:

@@ -89,7 +89,7 @@ def test_a_final_slash_is_removed(tmp_path):
 def test_only_the_bundles_are_immutable(tmp_path, layout):
     frontend = export(tmp_path, layout)
     for name in LAYOUTS[layout].split():
-        caching = received(frontend.respond(navigation(f"/{name}"))).headers["cache-control"]
+        caching = frontend.respond(navigation(f"/{name}")).caching
         assert ("immutable" in caching) == name.endswith(".js"), name
 
 

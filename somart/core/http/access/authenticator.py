@@ -70,7 +70,9 @@ class Authenticator:
         claims: Type,
         handlers: Sequence[AuthenticatingHandler] = (),
         reads_url: bool = False,
+        reads_roles: bool = False,
     ) -> None:
+        self._reads_roles = reads_roles
         self.handlers = handlers
         self._reads_url = reads_url
         self._scheme = next((one.name for one in handlers if one.source == SCHEME), "Bearer")
@@ -98,7 +100,7 @@ class Authenticator:
         """
         if dashboard:
             caller = self.identify(info, request, sender)
-            if request.bearer is not None:
+            if request.bearer is not None and not request.bearer.is_own:
                 roles = [OPERATOR] if request.bearer.is_operator else []
                 if request.bearer.is_read_only_operator:
                     roles.append(READ_ONLY_OPERATOR)
@@ -272,7 +274,8 @@ class Authenticator:
                 return Caller(problem="it has expired")
             if self._is_revoked(request, _session_of(bearer)):
                 return Caller(problem="sign_out has revoked it")
-            return Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
+            caller = Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
+            return self._with_current_roles(caller, request) if bearer.is_own else caller
         caller = self._by_key(request) or request.identified or NOBODY
         if caller.user is not None:
             return caller
@@ -288,7 +291,15 @@ class Authenticator:
         if reason:
             return Caller(rejection=reason)
         claims = parse_json(session.claims) if session.claims else None
-        return Caller(session.user, session.roles, token=token, claims=claims)
+        caller = Caller(session.user, session.roles, token=token, claims=claims)
+        return self._with_current_roles(caller, request)
+
+    def _with_current_roles(self, caller: Caller, request: Request) -> Caller:
+        if not self._reads_roles:
+            return caller
+        if request.roles is None:
+            return Caller(problem="the [session_roles] handler has not accepted it")
+        return caller._replace(roles=request.roles)
 
     def csrf_reason(self, info: HandlerInfo, request: Request) -> str:
         """Return why another site may have triggered this request, or "" if none can have."""
@@ -337,31 +348,22 @@ class Authenticator:
         sender: str,
     ) -> None:
         """Set or clear the session cookie, if the handler has signed a user in or out."""
-        if SESSION in signed:
-            entry = signed[SESSION]
-            response.headers += self.session_cookie(
-                request, sender, None if entry is None else entry.value
-            )
+        if SESSION not in signed:
+            return
+        entry = signed[SESSION]
+        response.headers += self.session_cookie(
+            request, sender, None if entry is None else entry.value
+        )
+        if entry is None:  # Back must not restore a page that scripts have filled with user data
+            response.headers += (("Clear-Site-Data", '"cache"'),)
 
-    def renew_session(
-        self, response: Response, caller: Caller, request: Request, sender: str
-    ) -> Response:
-        """Keep shared caches from storing a user's response, and renew a stale session cookie."""
-        if caller.user is None:
-            return response
-        given = response.headers and {name.lower() for name, _ in response.headers}
+    def renewal(self, caller: Caller, request: Request, sender: str) -> Headers:
+        """Return the header that renews the caller's session cookie, if that is stale."""
         token = caller.token
         # The session may have been revoked while the handler ran.
-        if (
-            token
-            and token.stale
-            and "set-cookie" not in given
-            and not self._is_revoked(request, token.session)
-        ):
-            response.headers += self.session_cookie(request, sender, token.session)
-        if "cache-control" not in given:
-            response.headers += (("Cache-Control", "private, no-cache"),)
-        return response
+        if token and token.stale and not self._is_revoked(request, token.session):
+            return self.session_cookie(request, sender, token.session)
+        return ()
 
     def session_cookie(self, request: Request, sender: str, session: Session | None) -> Headers:
         """Return the header that sets or clears the session. Raises ValueError if too long."""

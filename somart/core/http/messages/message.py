@@ -26,6 +26,9 @@ JSON_TYPE = "application/json"
 TEXT_TYPE = "text/plain; charset=utf-8"
 HTML_TYPE = "text/html; charset=utf-8"
 
+PRIVATE = "private, no-cache"
+"""The `Cache-Control` of a response that only its client may store, and must revalidate."""
+
 METHODS = "GET, POST, PUT, PATCH, DELETE, OPTIONS"
 """The methods that handlers accept."""
 READING = frozenset({"GET", "HEAD"})
@@ -50,7 +53,8 @@ class StreamPermission(Protocol):
 class TokenIdentity(NamedTuple):
     """What a valid bearer token proves, until `expires` in Unix seconds.
 
-    `id` and `generation` serve its revocation, like those of a `Session`.
+    `id` and `generation` serve its revocation, like those of a `Session`. It `is_own` if the
+    program has issued it.
     """
 
     user: str
@@ -61,6 +65,7 @@ class TokenIdentity(NamedTuple):
     generation: int = 0
     is_operator: bool = False
     is_read_only_operator: bool = False
+    is_own: bool = False
 
 
 class Caller(NamedTuple):
@@ -93,6 +98,7 @@ class Request:
     * `trace` and `span`: its trace context, and its span if spans are recorded.
     * `entity`: the entity whose state its handler read or changed.
     * `revoked`: on a remote store, False once its session has been found not to be revoked.
+    * `roles`: what the `[session_roles]` handler gives its session, or None if that is unknown.
     * `bearer`: the identity in its bearer token, once that has been verified.
     * `token_error`: why its bearer token is invalid. `user`: the user that was admitted.
     * `identified`: the caller according to the `[authenticate]` handlers, which need not run
@@ -139,6 +145,7 @@ class Request:
         "query",
         "received_at",
         "revoked",
+        "roles",
         "route",
         "secured",
         "signers",
@@ -179,6 +186,7 @@ class Request:
         self.postponed: Any = None
         """The routed and authorized call, while it waits for its turn or its data."""
         self.revoked = True
+        self.roles: tuple[str, ...] | None = None
         self.received_at = time.time()
         self.transfer_caller: Caller | None = None
         self.signers: tuple[str, ...] = ()
@@ -208,7 +216,7 @@ class Request:
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
         new.route = new.trace = new.span = new.entity = new.bearer = new.secured = new.call = None
-        new.token_error = new.user = new.identified = None
+        new.token_error = new.user = new.roles = new.identified = None
         new.unconfirmed = new.postponed = new.incoming = new.upload = None
         new.revoked = True
         new.received_at = time.time()
@@ -234,6 +242,8 @@ class Response:
     * `close`: whether to close the connection afterwards.
     * `shaped`: returns the response to send instead, once the program's error handler has run.
     * `is_binary`: whether its body is a handler's Bytes, of which a client may request a part.
+    * `caching`: its `Cache-Control`, unless its handler or its cell states one.
+    * `renewal`: the header with a new session cookie, which is sent only if it is private.
     """
 
     status: int = 200
@@ -252,6 +262,8 @@ class Response:
     shaped: Callable[[], Awaitable[Response]] | None = None
     access: StreamPermission | None = None
     is_binary: bool = False
+    caching: str = ""
+    renewal: Headers = ()
 
 
 class RequestRejected(Exception):

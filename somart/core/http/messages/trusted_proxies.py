@@ -12,16 +12,20 @@ import re
 from collections.abc import Callable, Iterable
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+from urllib.parse import urlsplit
 
 from ...base.log_escaping import printable
 from ...errors import SomaError
-from .message import Request
+from .cors import is_forwarded
+from .message import Request, RequestRejected
 
 Address = IPv4Address | IPv6Address
 
 VARIABLE = "SOMA_TRUSTED_PROXIES"
 
-_ADDRESS_HEADERS = ("X-Forwarded-For", "Forwarded", "X-Real-IP")
+_THIS_MACHINE = (ip_address("127.0.0.1"), ip_address("::1"))
+_TEST_HOSTS = ("test", "testserver")
+"""The names under which in-process clients call an ASGI application."""
 _HOST = re.compile(rb"(?:[\w.-]+|\[[0-9A-Fa-f:.]+\])(?::[0-9]{1,5})?")
 
 
@@ -63,29 +67,38 @@ class TrustedProxies:
         return str(client)
 
     def limited_caller(self, request: Request, sender: str) -> str:
-        """Return `caller` for a rate limit, and warn once if a proxy's clients would share it."""
-        if self._log_once is not None and (problem := self._ignored_header(request, sender)):
+        """Return `caller` for a rate limit. Raises RequestRejected if a proxy hides the client.
+
+        All its clients would share one limit, so that any of them could lock the others out.
+        """
+        if not self._hides_client(request, sender):
+            return self.caller(request, sender)
+        remedy = "let it set X-Forwarded-For"
+        if not self._is_proxy(sender):
+            remedy += f", and add it to {VARIABLE} or to `[serve] trusted_proxies`"
+        if self._log_once is not None:
             self._log_once(
-                f"warning: a rate limit counts all requests from {printable(_normalized(sender))} "
-                f"as one client, and ignores their {problem}"
+                f"error: a rate limit cannot tell the clients of {printable(_normalized(sender))}"
+                f" apart, so their requests fail: if that is your proxy, {remedy}"
             )
             self._log_once = None
-        return self.caller(request, sender)
+        reason = f"this route needs the client's address, which a proxy hides: {remedy}"
+        raise RequestRejected(500, reason, closes=False)
 
-    def _ignored_header(self, request: Request, sender: str) -> str | None:
-        """Return the header with a client's address that `caller` ignores, and the remedy."""
-        sent = [name for name in _ADDRESS_HEADERS if name.lower().encode() in request.headers]
-        if not sent:
-            return None
+    def _hides_client(self, request: Request, sender: str) -> bool:
+        """Return whether `caller` would give the address of a proxy in front of this node."""
+        peer = _parse_address(sender)
+        if peer is None or not _is_proxied(request):
+            return False
         forwarded = request.headers.get(b"x-forwarded-for", b"").decode("latin-1")
-        if self._is_proxy(sender):
-            return None if forwarded else f"{sent[0]} header: let the proxy set X-Forwarded-For"
-        if forwarded and _parse_address(sender) in map(_parse_address, forwarded.split(",")):
-            return None  # an ASGI server has already replaced the proxy's address with the client's
-        return (
-            f"{sent[0]} header: if that is your proxy, let it set X-Forwarded-For, and add it to "
-            f"{VARIABLE} or to `[serve] trusted_proxies`"
-        )
+        if self._trusts(peer):
+            return not forwarded
+        if peer.is_global and (self._networks or not is_forwarded(request)):
+            return False  # the operator has listed the proxies, so this one is the client's own
+        clients = list(map(_parse_address, forwarded.split(",")))
+        if peer in _THIS_MACHINE and clients[-1] in _THIS_MACHINE:
+            return False  # the development server of a front end
+        return peer not in clients  # else an ASGI server has put the client in the proxy's place
 
     def secure(self, request: Request, sender: str) -> bool:
         """Return whether the client uses HTTPS, according to a trusted proxy or a hosting server.
@@ -113,6 +126,35 @@ class TrustedProxies:
 
     def _trusts(self, address: Address) -> bool:
         return any(address in network for network in self._networks)
+
+
+def is_local_site(request: Request) -> bool:
+    """Return whether everything in a request says that its client uses plain HTTP on this machine.
+
+    A proxy may replace `Host`. Forging any of the other headers only makes a cookie stricter.
+    """
+    if request.secure or request.http10 or _last(request, b"x-forwarded-proto").lower() == b"https":
+        return False
+    if b"proto=https" in request.headers.get(b"forwarded", b"").lower():
+        return False
+    hosts = (b"//" + _last(request, name) for name in (b"host", b"x-forwarded-host"))
+    pages = (request.headers.get(name, b"") for name in (b"origin", b"referer"))
+    return all(_is_local_url(url.decode("latin-1")) for url in (*hosts, *pages))
+
+
+def _is_local_url(url: str) -> bool:
+    try:
+        name = urlsplit(url).hostname or "localhost"
+    except ValueError:
+        return False
+    if address := _parse_address(name):
+        return address.is_loopback or address.is_unspecified
+    return name.rpartition(".")[2] == "localhost" or name in _TEST_HOSTS
+
+
+def _is_proxied(request: Request) -> bool:
+    """Return whether a request has passed a proxy. By default, nginx only changes the version."""
+    return is_forwarded(request) or request.http10
 
 
 def _last(request: Request, header: bytes) -> bytes:

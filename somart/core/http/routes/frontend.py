@@ -21,7 +21,7 @@ from .navigation import is_navigation
 from .response_builder import plain
 from .route_table import RouteTable
 from .routing import path_of
-from .static_files import ServedFile, StaticFolder, file_sender
+from .static_files import ServedFile, StaticFolder, file_response
 
 Handlers = Mapping[tuple[str, str], HandlerInfo]
 
@@ -186,8 +186,7 @@ def _file_reply(
     compresses = bool(
         accepts_gzip and is_whole and _COMPRESSIBLE.search(content_type_of(file.path))
     )
-    headers = {"cache-control": _IMMUTABLE if is_immutable else "no-cache", "vary": vary}
-    return Response(status, application=file_sender(file, headers, compresses, status))
+    return file_response(file, _IMMUTABLE if is_immutable else "no-cache", vary, compresses, status)
 
 
 def _without_final_slash(name: str, request: Request) -> Response:

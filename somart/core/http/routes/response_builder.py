@@ -30,6 +30,7 @@ from ..messages.message import (
     HTML_TYPE,
     JSON_TYPE,
     METHODS,
+    PRIVATE,
     TEXT_TYPE,
     Headers,
     Response,
@@ -101,8 +102,8 @@ def stream_reply(value: dict[str, Value]) -> Response:
     names = value.get("_streams")
     chosen = tuple(text(name) for name in names) if isinstance(names, list) else ()
     # nginx would buffer the events indefinitely without `X-Accel-Buffering`.
-    headers = (("Cache-Control", "no-cache"), ("X-Accel-Buffering", "no"))
-    response = Response(200, content_type="text/event-stream", headers=headers, stream=chosen)
+    headers = (("X-Accel-Buffering", "no"),)
+    response = Response(200, b"", "text/event-stream", headers, chosen, caching="no-cache")
     if has_marker(value, PROGRESS_STREAM):
         response.progress = tuple(value[PROGRESS_STREAM])
     return response
@@ -139,7 +140,7 @@ def _explicit(value: dict[str, Value]) -> Response:
         return response
     if source := file_source(body):
         download = FileResponse(_status(value[STATUS]), b"", content_type, headers, stream=())
-        download.content = source.content
+        download.content, download.caching = source.content, PRIVATE
         return download
     if type(body) is bytes:
         content = body

@@ -18,7 +18,7 @@ from ..messages.message import Request, Response
 from .response_builder import plain
 
 if TYPE_CHECKING:
-    from ..messages.asgi_types import Application
+    pass
 
 _GZIP_LEVEL = 4
 """Each response is compressed anew, and higher levels save few bytes for their time."""
@@ -62,7 +62,7 @@ class StaticFolder:
     def respond(self, name: str, request: Request) -> Response:
         """Return the file's response, 403 if `name` escapes the folder, or 404 if it is missing."""
         if file := self.find(name):
-            return Response(application=file_sender(file, {"cache-control": "no-cache"}))
+            return file_response(file, "no-cache")
         if self._root is not None and confine(self._root, name) is None:
             return plain(403, "forbidden")
         return plain(404, "not found")
@@ -81,20 +81,22 @@ class StaticFolder:
         return ServedFile(path, status)
 
 
-def file_sender(
-    file: ServedFile, headers: dict[str, str], compresses: bool = False, status: int = 200
-) -> Application:
-    """Return an ASGI application that sends the file, honoring conditional and range requests."""
+def file_response(
+    file: ServedFile, caching: str, vary: str = "", compresses: bool = False, status: int = 200
+) -> Response:
+    """Return the response that sends a file, honoring conditional and range requests."""
     from starlette.datastructures import Headers  # lazy: many programs serve no files
     from starlette.middleware.gzip import GZipMiddleware
     from starlette.responses import FileResponse
     from starlette.staticfiles import NotModifiedResponse, StaticFiles
 
+    content_type = content_type_of(file.path)
+    headers = {"vary": vary} if vary else {}
+
     async def application(scope: Any, receive: Any, send: Any) -> None:
         digest = await file.digest()
         own_headers = {
-            "content-type": content_type_of(file.path),
-            "x-content-type-options": "nosniff",
+            "content-type": content_type,
             "etag": f'"{digest}-gzip"' if compresses else f'"{digest}"',
         }
         response = FileResponse(file.path, status, own_headers | headers, stat_result=file.status)
@@ -109,7 +111,7 @@ def file_sender(
         else:
             await response(scope, receive, send)
 
-    return application
+    return Response(status, b"", content_type, application=application, caching=caching)
 
 
 def confine(root: str, name: str) -> str | None:

@@ -1,0 +1,149 @@
+"""Neither a caching proxy nor a browser's history gives one user's session or page to another."""
+
+import time
+
+import httpx
+import pytest
+
+from somart.core.http.auth.sessions import SessionSigner
+from somart.core.txn.sessions import Session
+from tests.runtime.http.nginx import needs_nginx, nginx_before
+from tests.runtime.http.socket_nodes import node
+from tests.support.browser import needs_browser, opened_browser
+from tests.support.commands import SOMA
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.slow
+
+CLINIC = """
+const RECORDER = "<script>onpageshow = async event => {{ await window.filled;
+    localStorage.shown = JSON.stringify([event.persisted, document.body.innerText]) }}</script>"
+
+cell Clinic {
+    on login(name: String) [POST "/login", public] { sign_in(name) }
+    on logout() [POST "/logout", public] { sign_out() }
+    on me(req: Request) [GET "/me", public] { { user: req.user ?? "nobody" } }
+    on home() [GET "/", public] { markup("<p>Home</p>") }
+    on record(req: Request) [GET "/record", public] {
+        markup("<p>{req.user ?? "nobody"}</p>{trusted_html(RECORDER)}")
+    }
+    on shell() [GET "/shell", public] {
+        let fill = "<script>filled = fetch('/me').then(response => response.json())
+            .then(me => document.body.innerText = me.user)</script>"
+        markup("<p></p>{trusted_html(fill)}{trusted_html(RECORDER)}")
+    }
+    on catalog(req: Request) [GET "/catalog", public] {
+        response(200, { path: req.path }, "Cache-Control", "public, max-age=600")
+    }
+    on greeting(req: Request) [GET "/greeting", public] {
+        response(200, { user: req.user ?? "nobody" }, "Cache-Control", "max-age=600")
+    }
+    on search(word: String) [GET "/search", public, rate_limit(1, "1h", ip)] { word }
+    on ws(message: String) [public] { message }
+}
+cell Cached [header("Cache-Control", "public, max-age=600")] {
+    on link(name: String) [GET "/link/{name}", public, effects] { sign_in(name) }
+    on account(req: Request) [GET "/account", user] { { user: req.user } }
+    on prices() [GET "/prices", public] { { id: uuid() } }
+}
+"""
+OLD, NEW = "o" * 32, "n" * 32
+MANIFEST = '[package]\nname = "clinic"\n[auth]\nsecret = "file:new"\nold_secrets = ["file:old"]\n'
+CACHING = "proxy_cache pages; proxy_ignore_headers Set-Cookie;"
+"""Stores a response with a cookie if its `Cache-Control` allows that, as Apache and CDNs do."""
+
+
+@pytest.fixture(scope="module")
+def clinic(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("clinic")
+    manifest = MANIFEST.replace("file:", f"file:{folder}/")
+    for name, text in {"app.cell": CLINIC, "soma.toml": manifest, "old": OLD, "new": NEW}.items():
+        (folder / name).write_text(text)
+    with node(folder / "data", program=[*SOMA, "serve", str(folder / "app.cell")]) as running:
+        yield running
+
+
+@pytest.fixture
+def get(clinic, tmp_path):
+    """Sends a GET through a caching proxy, from a client that keeps no cookies."""
+    with nginx_before(clinic, tmp_path, more=CACHING) as port:
+        yield lambda path, headers=None: httpx.get(
+            f"http://127.0.0.1:{port}{path}", headers=headers, trust_env=False, timeout=60
+        )
+
+
+def stale_session(user):
+    """Return a cookie that is due for renewal, because an old secret has signed it."""
+    signer = SessionSigner(OLD.encode(), "clinic", 3_600, 3_600)
+    return {
+        "Cookie": f"clinic_session={signer.token(Session(user, (), 1, int(time.time() * 1000)))}"
+    }
+
+
+@needs_nginx
+def test_a_cache_does_not_hand_out_a_renewed_session(get):
+    assert get("/prices").json() == get("/prices").json(), "the proxy caches"
+    assert get("/catalog", stale_session("ann")).status_code == 200
+    assert "set-cookie" not in get("/catalog").headers
+    assert "set-cookie" in get("/me", stale_session("ann")).headers
+
+
+@needs_nginx
+def test_a_cache_does_not_store_a_login(get):
+    assert get("/link/ann").headers["set-cookie"] != get("/link/ann").headers["set-cookie"]
+
+
+@needs_nginx
+@pytest.mark.parametrize("path", ["/greeting", "/account", "/me"])
+def test_a_cache_does_not_hand_out_a_users_page(get, path):
+    for user in ("ann", "bob"):
+        assert get(path, stale_session(user)).json() == {"user": user}
+    assert get(path).json().get("user") in (None, "nobody")
+
+
+@needs_nginx
+@pytest.mark.parametrize("bare", [False, True])
+def test_the_clients_of_an_unlisted_proxy_do_not_share_a_limit(clinic, tmp_path, bare):
+    defaults = f"location /search {{ proxy_pass {clinic.url}; proxy_http_version 1.0; }}"
+    with nginx_before(clinic, tmp_path, bare, defaults if bare else "") as port:
+        for address in ("127.0.0.2", "127.0.0.3"):
+            with httpx.Client(transport=httpx.HTTPTransport(local_address=address)) as client:
+                response = client.get(f"http://127.0.0.1:{port}/search?word=a", timeout=60)
+            assert response.status_code == 500
+            assert "SOMA_TRUSTED_PROXIES" in response.json()["error"]
+    clinic.wait_for_log("error: a rate limit cannot tell the clients of 127.0.0.1 apart")
+
+
+@pytest.fixture(scope="module")
+def restoring_browser():
+    with opened_browser(restores_pages=True) as browser:
+        yield browser
+
+
+def shown_by_back(browser, site, path, logs_out):
+    """Return whether Back has restored a user's page from memory, and the text that it shows."""
+    with browser.new_context() as context:
+        # Playwright loses track of a restored page, so another tab reads what that has recorded.
+        observer, page = context.new_page(), context.new_page()
+        observer.goto(site)
+        observer.evaluate("fetch('/login?name=ann', {method: 'POST'}).then(r => r.status)")
+        page.goto(site + path)
+        wait_until(lambda: observer.evaluate("localStorage.shown"), "the page is shown")
+        page.goto(site)
+        observer.evaluate("localStorage.clear()")
+        if logs_out:
+            page.evaluate("fetch('/logout', {method: 'POST'}).then(r => r.status)")
+        page.evaluate("() => { setTimeout(() => history.back()) }")
+        wait_until(lambda: observer.evaluate("localStorage.shown"), "Back has shown a page")
+        return observer.evaluate("JSON.parse(localStorage.shown)")
+
+
+@needs_browser
+def test_back_restores_a_page_while_its_user_is_logged_in(clinic, restoring_browser):
+    assert shown_by_back(restoring_browser, clinic.url, "/shell", logs_out=False) == [True, "ann"]
+
+
+@needs_browser
+@pytest.mark.parametrize("path", ["/record", "/shell"])
+def test_back_does_not_show_a_users_page_after_a_logout(clinic, restoring_browser, path):
+    assert shown_by_back(restoring_browser, clinic.url, path, logs_out=True) == [False, "nobody"]
