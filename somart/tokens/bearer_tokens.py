@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import jwt
 
 from ..core.base import limits
-from ..core.context.call_context import DASHBOARD_ROLES, OPERATOR_ROLE, READ_ONLY_OPERATOR
+from ..core.context.call_context import DASHBOARD_ROLES
 from ..core.http.auth.credential_cache import CredentialCache, digest
 from ..core.http.auth.secrets import MissingSecret, setting_of, signing_secret_of
 from ..core.http.messages.message import TokenIdentity

@@ -6,12 +6,14 @@ The runtime rejects that role too, but only when its holder logs in, perhaps dur
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import starmap
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
+from ...frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.access.rights import client_handlers
-from ...resolve.code.bodies import Body
+from ...resolve.code.bodies import Body, handler_body
 from ...resolve.code.call_syntax import literal_string
 from ..context import CheckContext, diagnose
 from .user_names import names_user
@@ -23,13 +25,15 @@ _FIX = (
 
 
 def check_operator_role(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report each literal `"operator"` that becomes a role in `sign_in` or `issue_token`."""
+    """Report each literal `"operator"` that becomes a role of a session or a token."""
     pending = [
         (operation.body, operation.args[1])
         for entry in client_handlers(context.program)
         for operation, _ in context.effects.reached(entry, Effect.ANY)
         if names_user(operation) and len(operation.args) > 1
     ]
+    for body in starmap(handler_body, identity_handlers(context.program, SESSION_ROLES)):
+        pending += ((body, result) for result in _results(context, body))
     seen: set[int] = set()
     while pending:
         body, node = pending.pop()

@@ -37,8 +37,15 @@ _LOGIN = """
         let row = {lookup}
         let is_valid = check_password(password, row?.password)
         require is_valid{is_active} else 401 "wrong {name} or password"
+        sign_in({user})
+    }}
+
+    on roles_of(caller: Caller) -> List<String> [session_roles] {{
+        let {name} = caller.user
+        let row = {lookup}
+        require row != (){is_active} else 401 "this account is closed"
         let roles: List<String> = []{roles}
-        sign_in({user}, roles)
+        roles
     }}
 
     on me(req: Request) [GET "/me", user] {{ return {{ {name}: req.user, roles: req.roles }} }}

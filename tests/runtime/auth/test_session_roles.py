@@ -5,7 +5,7 @@ import socket
 import pytest
 import trio
 
-from somart.core.context.call_context import OPERATOR
+from somart.core.context.call_context import OPERATOR_ROLE
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import manifest_of
@@ -121,7 +121,7 @@ def test_the_roles_are_read_in_the_transaction_of_the_request():
 def test_operators_lose_the_dashboard_with_their_role():
     served = Served(PROGRAM)
     ann = login(served, "ann")
-    for roles, status in [([OPERATOR], 200), ([], 403)]:
+    for roles, status in [([OPERATOR_ROLE], 200), ([], 403)]:
         grant(served, "ann", *roles)
         assert served.ask("GET", "/__soma/state", headers=ann).status == status
 
@@ -175,6 +175,7 @@ def test_a_test_block_gets_the_roles_that_it_does_not_state(soma_on):
         ("granted[caller.user] ?? []", "granted.delete(caller.user)\n[]", "may only read"),
         ("granted[caller.user] ?? []", "sleep(1s)\n[]", "may only read"),
         ("[session_roles]", '[session_roles, GET "/roles", user]', "cannot have a route"),
+        ("granted[caller.user] ?? []", '["operator"]', "soma:operator"),
         ("[session_roles]", "[session_roles(admin)]", "names roles"),
         (ROLES, ROLES + ROLES.replace("roles_of", "other"), "duplicates 'roles_of'"),
         ("sign_in(name)", 'sign_in(name, ["admin"])', "these roles are ignored"),
@@ -182,3 +183,17 @@ def test_a_test_block_gets_the_roles_that_it_does_not_state(soma_on):
 )
 def test_check_rejects_a_wrong_handler(soma_on, old, new, message):
     assert message in soma_on(PROGRAM.replace(old, new), "check").out
+
+
+def test_a_computed_role_named_operator_is_an_error(capsys):
+    served = Served(PROGRAM)
+    grant(served, "ann", "operator")
+    assert served.ask("GET", "/me", headers=login(served, "ann")).status == 500
+    assert OPERATOR_ROLE in capsys.readouterr().err
+
+
+def test_the_access_table_records_the_handler(soma_on):
+    soma_on(PROGRAM, "access", "--write").check()
+    soma_on(PROGRAM, "access", "--check").check()
+    for changed in (PROGRAM.replace(ROLES, ""), PROGRAM.replace("?? []", '?? ["admin"]')):
+        assert soma_on(changed, "access", "--check").code == 1

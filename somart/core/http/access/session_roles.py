@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from ...context.call_context import Identity, fields_of
 from ...errors import SomaError, error_status
 from ...txn.outcomes.caught_failures import result_of
-from ...txn.sessions import Session
+from ...txn.sessions import Session, reject_ambiguous_role
 from ...txn.transaction import CURRENT
 from ...validation.claims import typed_claims
 from ...validation.mismatch import TypeMismatch
@@ -52,11 +52,13 @@ class SessionRoles:
         except TypeMismatch:
             return None
         try:
-            return tuple(await result_of(self._method(argument)))
+            roles = tuple(await result_of(self._method(argument)))
         except SomaError as error:
             if error_status(error) >= 500:
                 raise
             return None
+        reject_ambiguous_role(self.ready.info.name, roles)
+        return roles
 
 
 def login_of(request: Request, session: Session) -> Identity | None:

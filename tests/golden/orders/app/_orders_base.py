@@ -54,6 +54,15 @@ class _OrdersBase(Cell):
     soma_handler_facts = {
         "register": {"responses": ("409",), "affinity": {"customers": "name"}},
         "login": {"responses": ("401",), "affinity": {"customers": "name"}},
+        "roles_of": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"customers": "caller.user"},
+            "read_plan": (_PLANS.read_plan("Orders.roles_of"), {}),
+            "straight_line": True,
+            "proved_result": True,
+            "changes": False,
+        },
         "logout": {},
         "appoint": {"responses": ("404",), "memory_only": True, "affinity": {"customers": "name"}},
         "buy": {
@@ -144,6 +153,15 @@ class _OrdersBase(Cell):
             _holds = (_cents if _cents is not None else 0) > 0
         return _holds
 
+    def soma_straight_roles_of(self: Orders, soma_rows: std.Snapshot, caller: Value) -> Value:
+        _roles: Value
+        _customer: Value = soma_rows[self.customers].get(caller["user"])
+        if _customer is None:
+            _roles = None
+        else:
+            _roles = _customer["roles"]
+        return _roles if _roles is not None else []
+
     def soma_straight_mine(self: Orders, soma_rows: std.Snapshot, req: Value) -> Value:
         return [
             self.soma_straight_view(soma_rows, o["id"])
@@ -165,6 +183,11 @@ class _OrdersBase(Cell):
         self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
     ) -> None:
         soma_keys.row(self.customers, name)
+
+    def soma_keys_roles_of(
+        self: Orders, soma_keys: read_ahead.KeyCollector, caller: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, caller["user"])
 
     def soma_keys_appoint(
         self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, role: Value = None

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import builtins as _builtins
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
 __all__ = [
     "AsyncClient",
     "AsyncOrdersClient",
+    "Caller",
     "Client",
     "Customer",
     "Order",
@@ -31,6 +32,7 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
         "customer": "String",
         "status": "String",
     },
+    "Caller": {"user": "String", "roles": "List<String>", "claims": "Map"},
 }
 
 
@@ -65,6 +67,14 @@ class OrderView(TypedDict):
     cents: int
     customer: str
     status: str
+
+
+class Caller(TypedDict):
+    """cell type Caller"""
+
+    user: str
+    roles: NotRequired[list[str]]
+    claims: NotRequired[dict[str, Value]]
 
 
 class Client(BaseClient):

@@ -15,7 +15,7 @@ from ._somart import (
     read_ahead,
     std,
 )
-from .types import OrderView, Profile
+from .types import Caller, OrderView, Profile
 
 
 class Orders(_OrdersBase):
@@ -51,14 +51,24 @@ class Orders(_OrdersBase):
             _hash = known["hash"]
         if not await std.check_password(password, _hash):
             raise ops.rejected(401, "wrong name or password")
+        std.sign_in(name)
         _roles: Value
         if known is None:
             _roles = None
         else:
             _roles = known["roles"]
-        roles: list[Value] = _roles if _roles is not None else []
-        std.sign_in(name, roles)
-        return ops.typed({"name": name, "roles": roles})
+        return ops.typed({"name": name, "roles": _roles if _roles is not None else []})
+
+    @handler("roles_of", "caller: Caller", returns="List<String>")
+    async def roles_of(self, caller: Caller) -> list[str]:
+        """on roles_of(caller: Caller) — app.cell"""
+        _roles: Value
+        _customer: Value = await self.customers.get(caller["user"])
+        if _customer is None:
+            _roles = None
+        else:
+            _roles = _customer["roles"]
+        return ops.typed(_roles if _roles is not None else [])
 
     @handler("logout", http_route="POST /logout")
     def logout(self) -> Value:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from typing import TypedDict
 
+from ._somart.core.values import Value
+
 
 class Customer(TypedDict):
     """cell type Customer — app.cell"""
@@ -39,6 +41,14 @@ class OrderView(TypedDict):
     status: str
 
 
+class Caller(TypedDict):
+    """cell type Caller — app.cell"""
+
+    user: str
+    roles: list[str]
+    claims: dict[str, Value]
+
+
 # Each type can also be imported from a module of its own name.
-for _name in ("customer", "profile", "order", "order_view"):
+for _name in ("customer", "profile", "order", "order_view", "caller"):
     sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -7,7 +7,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ._somart import Cell, Lambda, PolicySpec, ScaleSpec, Value, handler, ops, read_ahead, std
+from ._somart import (
+    Cell,
+    Lambda,
+    PolicySpec,
+    ScaleSpec,
+    Value,
+    handler,
+    ops,
+    preempt,
+    read_ahead,
+    std,
+)
 from .types import Account, EmailChange
 
 if TYPE_CHECKING:
@@ -25,11 +36,9 @@ class _AccountsBase(Cell):
     soma_loops = (
         "set_password",
         "login",
-        "change_password",
         "change_email",
         "delete_account",
-        "start_session",
-        "end_sessions",
+        "roles_of",
         "user_with",
     )
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
@@ -90,7 +99,12 @@ class _AccountsBase(Cell):
             "rolls_back_on_error": True,
             "runs_as": "system",
         },
-        "login": {"responses": ("401",), "requests": ("req",), "runs_as": "system"},
+        "login": {
+            "responses": ("401",),
+            "requests": ("req",),
+            "affinity": {"accounts": ""},
+            "runs_as": "system",
+        },
         "logout": {},
         "me": {
             "responses": ("401",),
@@ -125,6 +139,12 @@ class _AccountsBase(Cell):
         "change_email": {
             "responses": ("400", "401", "409"),
             "requests": ("req",),
+            "affinity": {
+                "email_changes": "req.user",
+                "accounts": "req.user",
+                "invitations": "",
+                "token_hashes": "",
+            },
             "runs_as": "caller",
         },
         "delete_account": {
@@ -145,6 +165,7 @@ class _AccountsBase(Cell):
             "responses": ("401",),
             "requests": ("req",),
             "inner": True,
+            "affinity": {"accounts": "user"},
             "runs_as": "caller",
         },
         "revoke_access": {
@@ -155,11 +176,13 @@ class _AccountsBase(Cell):
             "affinity": {"token_hashes": "email", "email_changes": "user"},
             "runs_as": "system",
         },
-        "end_sessions": {
-            "responses": ("404",),
+        "roles_of": {
             "memory_only": True,
             "inner": True,
-            "affinity": {"accounts": ""},
+            "runs_as": "system",
+            "read_plan": (_PLANS.read_plan("Accounts.roles_of"), {}),
+            "straight_line": True,
+            "changes": False,
         },
         "reauthenticate": {
             "responses": ("401", "403"),
@@ -260,6 +283,22 @@ class _AccountsBase(Cell):
             "me",
         )
 
+    def soma_straight_roles_of(self: Accounts, soma_rows: std.Snapshot, caller: Value) -> Value:
+        email: Value
+        _account: Value = soma_rows[self.accounts].get(caller["user"])
+        if _account is None:
+            email = None
+        else:
+            email = _account["email"]
+        is_operator: bool = any(
+            ops.eq(std.lowercase(address), email)
+            for address in preempt.paced(self.app.settings.read("OPERATORS"))
+        )
+        if is_operator:
+            return ["soma:operator"]
+        else:
+            return []
+
     def soma_straight_account_of(self: Accounts, soma_rows: std.Snapshot, user: Value) -> Value:
         _account: Value = soma_rows[self.accounts].get(user)
         if _account is None:
@@ -334,6 +373,11 @@ class _AccountsBase(Cell):
     ) -> None:
         soma_keys.key(self.token_hashes, email, deletes=True)
         soma_keys.key(self.email_changes, user, deletes=True)
+
+    def soma_keys_roles_of(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, caller: Value = None
+    ) -> None:
+        soma_keys.row(self.accounts, caller["user"])
 
     def soma_keys_reauthenticate(
         self: Accounts,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ._accounts_base import _PLANS, _AccountsBase
 from ._somart import AudienceSpec, Prop, SlotDecl, Value, call_python, handler, ops, preempt, std
-from .types import Account, Profile
+from .types import Account, Caller, Profile
 
 
 class Accounts(_AccountsBase):
@@ -283,12 +283,8 @@ class Accounts(_AccountsBase):
         _account_of = await self.account_of(user)
         email = _account_of["email"]
         joined = _account_of["joined"]
-        is_operator: bool = any(
-            ops.eq(std.lowercase(address), email)
-            for address in preempt.paced(self.app.settings.read("OPERATORS"))
-        )
         await std.reset_rate_limit("login", {"email": email, "ip": ops.entry(req, "ip")})
-        std.sign_in(user, ["soma:operator"] if is_operator else [])
+        std.sign_in(user)
         return ops.typed({"id": user, "email": email, "joined": joined})
 
     @handler("revoke_access", "user: String", "email: String")
@@ -298,14 +294,23 @@ class Accounts(_AccountsBase):
         await self.token_hashes.delete(email)
         return await self.email_changes.delete(user)
 
-    @handler("end_sessions", "email: String")
-    async def end_sessions(self, email: str) -> Value:
-        """on end_sessions(email: String) — accounts.cell"""
-        _user_with: Value = await self.user_with(email)
-        if _user_with is None:
-            raise ops.rejected(404, "No account has this address.")
-        std.sign_out(_user_with)
-        return None
+    @handler("roles_of", "caller: Caller", returns="List<String>")
+    async def roles_of(self, caller: Caller) -> list[str]:
+        """on roles_of(caller: Caller) — accounts.cell"""
+        email: Value
+        _account: Value = await self.accounts.get(caller["user"])
+        if _account is None:
+            email = None
+        else:
+            email = _account["email"]
+        is_operator: bool = any(
+            ops.eq(std.lowercase(address), email)
+            for address in preempt.paced(self.app.settings.read("OPERATORS"))
+        )
+        if is_operator:
+            return ops.typed(["soma:operator"])
+        else:
+            return ops.typed([])
 
     @handler("reauthenticate", "user: String", "password: String", returns="Account")
     async def reauthenticate(self, user: str, password: str) -> Account:

@@ -15,6 +15,7 @@ __all__ = [
     "AsyncClient",
     "AsyncNotesClient",
     "AsyncOrgsClient",
+    "Caller",
     "Client",
     "Colleague",
     "Draft",
@@ -60,6 +61,7 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Account": {"email": "String", "joined": "DateTime", "password_hash": "String"},
     "Profile": {"id": "String", "email": "String", "joined": "DateTime"},
     "EmailChange": {"email": "String", "token_hash": "String"},
+    "Caller": {"user": "String", "roles": "List<String>", "claims": "Map"},
     "PatchOfNote": {
         "id": "Int",
         "org": "Int",
@@ -170,6 +172,14 @@ class EmailChange(TypedDict):
 
     email: str
     token_hash: str
+
+
+class Caller(TypedDict):
+    """cell type Caller"""
+
+    user: str
+    roles: NotRequired[list[str]]
+    claims: NotRequired[dict[str, Value]]
 
 
 class PatchOfNote(TypedDict):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from ._somart import App as BaseApp
 from ._somart import (
+    Exposure,
     ManifestSpec,
     ProgramSpec,
     ServeSpec,
@@ -82,7 +83,12 @@ PROGRAM = ProgramSpec(
         "Accounts.change_email summary": "Confirm a new address with its mailed link",
         "Accounts.change_email": "Confirm a new address with its mailed link.",
         "_soma_settings": "Links start with this setting, and not with a request's Host, which an attacker can choose.",
+        "Caller": "This runs in every request, so a role ends as soon as it is withdrawn.",
+        "Caller.user": "This runs in every request, so a role ends as soon as it is withdrawn.",
+        "Caller.roles": "This runs in every request, so a role ends as soon as it is withdrawn.",
+        "Caller.claims": "This runs in every request, so a role ends as soon as it is withdrawn.",
     },
+    exposure=Exposure(session_roles=("Accounts", "roles_of")),
     has_external_calls=True,
     file_links=(
         ({"mail": (1,), "orgs": (2,)}, "", {}),

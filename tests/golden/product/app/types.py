@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import NotRequired, TypeAlias, TypedDict
 
-from ._somart.core.values import Variant
+from ._somart.core.values import Value, Variant
 
 Role: TypeAlias = Variant
 
@@ -111,6 +111,14 @@ class EmailChange(TypedDict):
     token_hash: str
 
 
+class Caller(TypedDict):
+    """cell type Caller — accounts.cell"""
+
+    user: str
+    roles: list[str]
+    claims: dict[str, Value]
+
+
 class PatchOfNote(TypedDict):
     """cell type PatchOfNote — main.cell"""
 
@@ -144,6 +152,7 @@ for _name in (
     "account",
     "profile",
     "email_change",
+    "caller",
     "patch_of_note",
     "patch_of_edit",
 ):
