@@ -26,7 +26,7 @@ _FIX = (
 
 def check_operator_role(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each literal `"operator"` that becomes a role of a session or a token."""
-    pending = [
+    pending: list[tuple[Body, n.Node]] = [
         (operation.body, operation.args[1])
         for entry in client_handlers(context.program)
         for operation, _ in context.effects.reached(entry, Effect.ANY)
