@@ -24,7 +24,7 @@ from .statements import check_statements
 from .strings import check_strings
 from .syntax import check_syntax
 from .undone_writes import check_undone_writes
-from .untrusted_urls import check_untrusted_urls
+from .untrusted_urls import check_untrusted_paths, check_untrusted_urls
 from .unused_values import check_unused_values
 from .unvalidated_input import check_stored_input
 from .variables import check_variables
@@ -47,6 +47,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_untrusted_urls(context)
+    yield from check_untrusted_paths(context)
     yield from check_misread_values(context)
     for body in context.bodies:
         yield from check_variables(context, body)
@@ -83,10 +84,13 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     """Omit the type errors of each body that calls a builtin in place of a handler.
 
     They describe the builtin's parameters and result, and would hide the error about the call.
-    Also omit the findings on units from each line with another error, such as that of `t + 2hours`.
+    Also omit the findings on units from each line with another error, such as that of `t + 2hours`,
+    and those on hidden rows while a name is undefined, which may be the one that admits the caller.
     """
     errors = {_line(d) for d in diagnostics if d.severity is Severity.ERROR and d.code != "A516"}
     diagnostics = [d for d in diagnostics if d.code != "A516" or _line(d) not in errors]
+    if any(d.code == "E201" for d in diagnostics):
+        diagnostics = [d for d in diagnostics if d.code != "W129"]
     if not context.types.mismatches:
         return diagnostics
     consequences = {

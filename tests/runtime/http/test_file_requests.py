@@ -38,7 +38,7 @@ PROGRAM = """cell Drive {
     }
     on ask(url: String) [GET "/ask", user] {
         let file = stored()
-        http_get(url)
+        http_request("GET", url, { untrusted: false })
         send_file(file)
     }
     on echo(file: File) [PUT "/echo", user, max_body("50MiB")] { send_file(file) }
@@ -163,7 +163,7 @@ cell Drive {
         docs: Map<String, Doc> [persistent]
         tags: Map<String, Int> [persistent, public]
     }
-    policy "no ink" [public] for doc in docs { magic(doc.file) != "in" }
+    policy "no ink" [public, any_caller] for doc in docs { magic(doc.file) != "in" }
     rule "no ox" [enforced] for doc in docs { magic(doc.file) != "ox" }
     on magic(file: File) -> String { slice(file.content, 0, 2).text }
     on put(file: File) [PUT "/file", public, max_body(9)] {

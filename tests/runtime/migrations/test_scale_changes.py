@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 def program(*levels):
     return "\n".join(
-        f"""cell {name} {{
+        f"""cell {name} {"" if level else "[local]"} {{
             memory {{ rows: Map<String, Int> [persistent] }}
             {level and f"scale {{ replicas: 3, consistency: {level} }}"}
             on add_{name}(key: String) {{ rows.set(key, 1)  rows.len }}
@@ -68,6 +68,8 @@ def test_one_verdict(tmp_path, capsys, old, members):
         words = [str(tmp_path / name) for name in (source, "new.cell")]
         run_command(["migrate", "--check", "--json", *words])
         found = json.loads(capsys.readouterr().out)["findings"]
+        # The data does not record a slot's properties.
+        found = [one for one in found if "[local] is new" not in one["text"]]
         return {f"{one['text']}: {one['hint']}": one["weight"] for one in found}
 
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
