@@ -49,10 +49,14 @@ Receive = Callable[[Sequence[Received]], Awaitable[None]]
 
 
 class LinkError(Exception):
-    """A connection attempt failed. `speaks_http` is set if the peer is a web server."""
+    """A connection attempt failed. `speaks_http` is set if the peer is a web server.
 
-    def __init__(self, reason: str, speaks_http: bool = False) -> None:
+    `key_file` is set if an operator has yet to prove the node's key.
+    """
+
+    def __init__(self, reason: str, speaks_http: bool = False, key_file: str = "") -> None:
         super().__init__(reason)
+        self.key_file = key_file
         self.speaks_http = speaks_http
 
 
@@ -375,6 +379,8 @@ def _is_plain_http(error: BaseException) -> bool:
 def _link_error(error: BaseException, protection: BusSecurity, http: bool) -> LinkError:
     if http:
         return LinkError("the port serves HTTP, not the bus", speaks_http=True)
+    if isinstance(error, HandshakeError):
+        return LinkError(str(error), key_file=error.key_file)
     if not isinstance(error, _LOST):
         return LinkError(str(error))
     cause = error.__cause__

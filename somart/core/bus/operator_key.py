@@ -18,13 +18,11 @@ from msgspec.structs import replace
 from ..base.atomic_files import make_folder, write_atomic
 from ..protocols.wire.cluster_config import ClusterConfig
 from ..protocols.wire.cluster_options import split_address
-from ..protocols.wire.handshake import Hello, Judge
+from ..protocols.wire.handshake import Hello, Judge, KeyWanted
 from ..protocols.wire.transport_security import BusSecurity
 from .channel import Channel, LinkError, dial
 
 KEY_FILE = "operator.key"
-KEY_WANTED = "use a client of Soma 0.9 or later that can read "
-"""Begins the rejection that ends with the file's path. Older clients only print it."""
 
 _KEY_BYTES = 32
 _USE_SECRET = "give the node --cluster-secret-file, and the command --secret-file"
@@ -52,7 +50,9 @@ class OperatorKey:
         except OSError as error:
             return f"the node cannot store {KEY_FILE} ({error.strerror}): {_USE_SECRET}"
         if not peer.key_proof:
-            return KEY_WANTED + quote(os.fsencode(self._file))
+            reason = KeyWanted(f"use a client of Soma 0.9 or later that can read {KEY_FILE}")
+            reason.key_file = quote(os.fsencode(self._file))
+            return reason
         if hmac.compare_digest(peer.key_proof.encode(), wanted.encode()):
             return None
         return f"{KEY_FILE} is valid only on the node's own machine and port: {_USE_SECRET}"
@@ -65,7 +65,7 @@ async def dial_as_operator(
     try:
         return await dial(address, me, protection, config, judge)
     except LinkError as error:
-        named = str(error).partition(KEY_WANTED)[2]
+        named = error.key_file
         if not named.endswith(KEY_FILE):
             raise
     _, port = split_address(address) or ("", 0)

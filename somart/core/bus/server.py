@@ -47,7 +47,7 @@ from .channel import (
     innermost_error,
     perform_handshake,
 )
-from .operator_key import KEY_WANTED, OperatorKey
+from .operator_key import OperatorKey
 from .program_fingerprint import ITSELF, peer_rejection_reason
 from .program_links import Links
 
@@ -325,7 +325,8 @@ class Bus:
                     dials=False,
                 )
         except LinkError as error:
-            self._log_rejection(host, str(error))
+            if not error.key_file:  # every operator's command begins with that rejection
+                self._log_rejection(host, str(error))
         except Exception as error:  # an internal error must only affect this connection
             self._fault(innermost_error(error))
         finally:
@@ -339,8 +340,6 @@ class Bus:
 
     def _log_rejection(self, host: str, reason: str) -> None:
         """Log a rejected connection. Rejected nodes retry, so each reason is logged hourly."""
-        if reason.startswith(KEY_WANTED):
-            return  # every command begins so
         now = trio.current_time()
         if reason in (DUPLICATE, HUNG_UP) or now < self._strangers.get(reason, 0):
             return  # a duplicate link, a port probe, or already logged

@@ -63,7 +63,7 @@ def choose_store(
     choice = StoreChoice(Path(named or _default_directory(spec)), url, Path(key) if key else None)
     if data == "":  # it is usually an unset shell variable
         raise SomaError("the name of the data directory is empty")
-    if url is None and on_platform and not named:
+    if url is None and on_platform and data is None:
         raise SomaError(
             f"--platform needs the variable {PLATFORM_VARIABLE}, because a platform's disk is "
             "erased at each deploy: attach a PostgreSQL database, or pass --data DIR on a "

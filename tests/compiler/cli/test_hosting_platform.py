@@ -71,6 +71,7 @@ def test_a_volume_replaces_the_database(environment, data):
         ({"PORT": "tcp://10.0.0.1:80", "DATABASE_URL": URL}, "is not a port from 1 to 65535"),
         ({"PORT": "0", "DATABASE_URL": URL}, "PORT: '0' is not a port"),
         ({"PORT": "5000"}, "needs the variable DATABASE_URL"),
+        ({"PORT": "5000", "SOMA_DATA": "data"}, "needs the variable DATABASE_URL"),
         ({"PORT": "5000", "DATABASE_URL": ""}, "needs the variable DATABASE_URL"),
         ({"PORT": "5000", "DATABASE_URL": "mysql://me:hunter2@db/x"}, "error: DATABASE_URL: "),
     ],

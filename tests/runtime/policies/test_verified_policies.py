@@ -396,7 +396,7 @@ def test_the_reported_calls_replay_and_the_limits_are_stated(verify, capsys):
     assert code == 1
     assert list(verdicts(report).values()) == ["violated", "enforced", "enforced", "proved"]
     assert [invoke(shlex.split(one)[1:]) for one in report["rules"][0]["calls"]] == [0, 0]
-    assert invoke(["run", "main.cell", "try_it", "1", "x"]) == 1  # The system sees the row.
+    assert invoke(["run", "--scratch", "main.cell", "try_it", "1", "x"]) == 1  # as the system
     assert "taken" in capsys.readouterr().err
     assert any("`[bypass_policies]`: Notes.exists (main.cell:" in one for one in report["notes"])
     assert any("not verified" in one for one in report["notes"])

@@ -106,9 +106,16 @@ class Welcome(Struct, frozen=True, array_like=True, tag="WELCOME"):
 
 
 class Refused(Struct, frozen=True, array_like=True, tag="REFUSED"):
-    """The acceptor's rejection, which ends the handshake."""
+    """The acceptor's rejection, which ends the handshake. `key_file` is that of `KeyWanted`."""
 
     reason: Text
+    key_file: Text = ""
+
+
+class KeyWanted(str):
+    """A judge's reason that tells an operator which file to prove (`bus/operator_key.py`)."""
+
+    key_file = ""
 
 
 class HandshakeError(Exception):
@@ -117,8 +124,9 @@ class HandshakeError(Exception):
     `reply` is the body of a final frame for the peer, if the peer may learn the reason.
     """
 
-    def __init__(self, reason: str, reply: bytes | None = None) -> None:
+    def __init__(self, reason: str, reply: bytes | None = None, key_file: str = "") -> None:
         super().__init__(reason)
+        self.key_file = key_file
         self.reply = reply
 
 
@@ -195,7 +203,7 @@ class Handshake:
                 self._check_welcome(message)
                 return None
             case Refused(), _:
-                raise HandshakeError(f"refused: {message.reason}")
+                raise HandshakeError(f"refused: {message.reason}", key_file=message.key_file)
         raise HandshakeError(f"invalid handshake: unexpected {type(message).__name__}")
 
     # --- the acceptor ----------------------------------------------------------------------------
@@ -218,7 +226,9 @@ class Handshake:
             raise HandshakeError(wrong, _encoder.encode(Refused(NOT_AUTHENTICATED)))
         peer = _decode_hello(introduction.hello)
         if (unwelcome := self._rejection_reason(peer)) is not None:
-            raise HandshakeError(unwelcome, _encoder.encode(Refused(unwelcome[:4096])))
+            key_file = unwelcome.key_file if isinstance(unwelcome, KeyWanted) else ""
+            reply = _encoder.encode(Refused(unwelcome[:4096], key_file))
+            raise HandshakeError(unwelcome, reply, key_file)
         self._exchanged.append(self._me)
         self._finish(peer)
         return _encoder.encode(Welcome(self._me, self._proof("acceptor", self._secret)))
