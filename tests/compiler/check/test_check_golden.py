@@ -30,6 +30,7 @@ NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
 NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
+NOT_IN_A_TEXT |= {"E560"}  # see test_operator_role.py
 NOT_IN_A_TEXT |= {"E471"}  # see tests/compiler/plan
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
@@ -40,7 +41,7 @@ ONLY_IN_AN_EXAMPLE = {
     *("E126", "W127", "W135", "W136", "W137", "E209", "E265", "E266", "E267", "A268"),
     *("E406", "W420", "W421", "W422", "W423", "W424", "W425", "W430", "W431", "E433", "E462"),
     *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
-    *("A306", "A520", "E550", "E551", "E552", "E553", "E554"),
+    *("A306", "A520", "E550", "E551", "E552", "E553", "E554", "E570"),
 }
 CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
 MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}

@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR
+from ...context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE, READ_ONLY_OPERATOR
 from ...model.program_spec import HandlerInfo
 from ...storage.rows import TableEntry
 from ...txn.sessions import Session, SessionToken
@@ -70,7 +70,9 @@ class Authenticator:
         claims: Type,
         handlers: Sequence[AuthenticatingHandler] = (),
         reads_url: bool = False,
+        reads_roles: bool = False,
     ) -> None:
+        self._reads_roles = reads_roles
         self.handlers = handlers
         self._reads_url = reads_url
         self._scheme = next((one.name for one in handlers if one.source == SCHEME), "Bearer")
@@ -98,11 +100,13 @@ class Authenticator:
         """
         if dashboard:
             caller = self.identify(info, request, sender)
-            if request.bearer is not None:
-                roles = [OPERATOR] if request.bearer.is_operator else []
+            if request.bearer is not None and not request.bearer.is_own:
+                roles = [OPERATOR_ROLE] if request.bearer.is_operator else []
                 if request.bearer.is_read_only_operator:
                     roles.append(READ_ONLY_OPERATOR)
                 caller = caller._replace(roles=tuple(roles))
+            elif KEY_OPERATOR_ROLE in caller.roles and self._by_key(request) is not None:
+                caller = caller._replace(roles=(*caller.roles, OPERATOR_ROLE))
         else:
             caller = self.typed_caller(info, request, sender)
         unaccepted = (request.identified or NOBODY).problem
@@ -272,7 +276,8 @@ class Authenticator:
                 return Caller(problem="it has expired")
             if self._is_revoked(request, _session_of(bearer)):
                 return Caller(problem="sign_out has revoked it")
-            return Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
+            caller = Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
+            return self._with_current_roles(caller, request) if bearer.is_own else caller
         caller = self._by_key(request) or request.identified or NOBODY
         if caller.user is not None:
             return caller
@@ -288,7 +293,15 @@ class Authenticator:
         if reason:
             return Caller(rejection=reason)
         claims = parse_json(session.claims) if session.claims else None
-        return Caller(session.user, session.roles, token=token, claims=claims)
+        caller = Caller(session.user, session.roles, token=token, claims=claims)
+        return self._with_current_roles(caller, request)
+
+    def _with_current_roles(self, caller: Caller, request: Request) -> Caller:
+        if not self._reads_roles:
+            return caller
+        if request.roles is None:
+            return Caller(problem="the [session_roles] handler has not accepted it")
+        return caller._replace(roles=request.roles)
 
     def csrf_reason(self, info: HandlerInfo, request: Request) -> str:
         """Return why another site may have triggered this request, or "" if none can have."""
@@ -337,31 +350,22 @@ class Authenticator:
         sender: str,
     ) -> None:
         """Set or clear the session cookie, if the handler has signed a user in or out."""
-        if SESSION in signed:
-            entry = signed[SESSION]
-            response.headers += self.session_cookie(
-                request, sender, None if entry is None else entry.value
-            )
+        if SESSION not in signed:
+            return
+        entry = signed[SESSION]
+        response.headers += self.session_cookie(
+            request, sender, None if entry is None else entry.value
+        )
+        if entry is None:  # Back must not restore a page that scripts have filled with user data
+            response.headers += (("Clear-Site-Data", '"cache"'),)
 
-    def renew_session(
-        self, response: Response, caller: Caller, request: Request, sender: str
-    ) -> Response:
-        """Keep shared caches from storing a user's response, and renew a stale session cookie."""
-        if caller.user is None:
-            return response
-        given = response.headers and {name.lower() for name, _ in response.headers}
+    def renewal(self, caller: Caller, request: Request, sender: str) -> Headers:
+        """Return the header that renews the caller's session cookie, if that is stale."""
         token = caller.token
         # The session may have been revoked while the handler ran.
-        if (
-            token
-            and token.stale
-            and "set-cookie" not in given
-            and not self._is_revoked(request, token.session)
-        ):
-            response.headers += self.session_cookie(request, sender, token.session)
-        if "cache-control" not in given:
-            response.headers += (("Cache-Control", "private, no-cache"),)
-        return response
+        if token and token.stale and not self._is_revoked(request, token.session):
+            return self.session_cookie(request, sender, token.session)
+        return ()
 
     def session_cookie(self, request: Request, sender: str, session: Session | None) -> Headers:
         """Return the header that sets or clears the session. Raises ValueError if too long."""
