@@ -149,7 +149,8 @@ class Scenario:
         from ..core.http.access.session_roles import SessionRoles  # lazy: it loads the server
 
         claims = wire_claims(app.spec, app.codecs, request["claims"])
-        roles = self.run(SessionRoles(app, handler).of, Identity(request["user"], (), claims))
+        source = SessionRoles(app, handler)
+        roles = self.run(source.read, source.of_login(Identity(request["user"], (), claims)))
         return request_value(COMMAND_LINE) if roles is None else request | {"roles": list(roles)}
 
     # --- calls into the app -----------------------------------------------------------------------

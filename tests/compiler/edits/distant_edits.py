@@ -41,6 +41,15 @@ def route(body, params="", access="public", rest=""):
 
 
 CASES = {
+    "the roles of a session read another row": Case(
+        ROWS % 'on show(id: Int) [GET "/rows/{id}", user] { rows[id] }',
+        """cell Main {
+            memory { granted: Map<String, List<String>> }
+            on roles_of(caller: Caller) -> List<String> [session_roles] {
+                granted[«caller.user|"all"»] ?? []
+            }
+        }""",
+    ),
     "a query needs an index": Case(
         ROWS % "",
         route("rows.values |> filter(r => r.«id|n» == 1) |> take(5)"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ...context.call_context import Identity, fields_of
@@ -11,6 +12,7 @@ from ...txn.sessions import Session, reject_ambiguous_role
 from ...txn.transaction import CURRENT
 from ...validation.claims import typed_claims
 from ...validation.mismatch import TypeMismatch
+from ...values import Value
 from ...values.json_codec import parse_json
 from ..auth.credential_cache import CredentialCache
 from ..messages.message import Request
@@ -21,48 +23,60 @@ if TYPE_CHECKING:
 Roles = tuple[str, ...]
 
 
+@dataclass(slots=True)
+class KnownSession:
+    """The handler's `argument` for a session, and the `roles` that it has last given.
+
+    The argument is None if the session's claims do not fit the program's own `Caller`.
+    """
+
+    argument: Value
+    roles: Roles = ()
+
+
 class SessionRoles:
     """The current roles of the sessions and tokens that a program has issued."""
 
     def __init__(self, app: App, handler: tuple[str, str]) -> None:
-        self._app = app
         self.ready = app.ready(*handler)
         _, self._method = app.lookup(*handler)  # without straight-line code, which owns a call
-        self._latest: CredentialCache[Roles] = CredentialCache()
+        self._caller_type = app.codecs.of(self.ready.info.types[0])
+        self._sessions: CredentialCache[KnownSession] = CredentialCache()
 
-    def expected(self, session: Session) -> Roles:
-        """Return the roles that a session has last had. Only `read` says what it has now."""
-        return self._latest.get(str(session.id)) or ()
+    def known(self, request: Request, session: Session) -> KnownSession | None:
+        """Return what is known of a request's session, or None if a provider states its roles."""
+        bearer = request.bearer
+        if bearer is not None and not bearer.is_own:
+            return None
+        if (known := self._sessions.get(str(session.id))) is None:
+            claims = parse_json(session.claims or "{}") if bearer is None else bearer.claims
+            known = self.of_login(Identity(session.user, session.roles, claims))
+            self._sessions.put(str(session.id), known)
+        return known
 
-    async def read(self, session: Session, caller: Identity) -> Roles | None:
-        """Return a session's roles as the current transaction sees them. Raises SomaError."""
+    def of_login(self, caller: Identity) -> KnownSession:
+        """Return a new session, whose claims are in their JSON form."""
+        try:
+            return KnownSession(typed_claims(self._caller_type, fields_of(caller)))
+        except TypeMismatch:
+            return KnownSession(None)
+
+    async def read(self, session: KnownSession) -> Roles | None:
+        """Run the handler in the current transaction. None: it rejects the session.
+
+        Raises SomaError if it fails.
+        """
+        if session.argument is None:
+            return None
         transaction = CURRENT.get()
         rows_read = transaction.rows_read
-        roles = await self.of(caller)
-        transaction.rows_read = rows_read  # the limits on the request's handler exclude these
-        if roles is not None and roles != self.expected(session):
-            self._latest.put(str(session.id), roles)
-        return roles
-
-    async def of(self, caller: Identity) -> Roles | None:
-        """Run the handler in the current transaction. Return None if it rejects the caller."""
-        record = self._app.codecs.of(self.ready.info.types[0])
         try:
-            argument = typed_claims(record, fields_of(caller))
-        except TypeMismatch:
-            return None
-        try:
-            roles = tuple(await result_of(self._method(argument)))
+            roles = tuple(await result_of(self._method(session.argument)))
         except SomaError as error:
             if error_status(error) >= 500:
                 raise
             return None
+        transaction.rows_read = rows_read  # the limits on the request's handler exclude these
         reject_ambiguous_role(self.ready.info.name, roles)
+        session.roles = roles
         return roles
-
-
-def login_of(request: Request, session: Session) -> Identity | None:
-    """Return a request's caller as of the login, or None if a provider states the roles."""
-    if (bearer := request.bearer) is not None:
-        return Identity(bearer.user, bearer.roles, bearer.claims) if bearer.is_own else None
-    return Identity(session.user, session.roles, parse_json(session.claims or "{}"))

@@ -49,13 +49,17 @@ class ResponseHeaders:
     def finish(self, request: Request, response: Response) -> None:
         """Add the defaults, and keep a user's session and data from other users."""
         is_page = False
-        if response.content_type not in (JSON_TYPE, ""):
+        if response.content_type in (JSON_TYPE, ""):
+            if not (response.headers or response.caching or response.renewal):  # most responses
+                if request.user is not None:
+                    response.headers = (("Cache-Control", PRIVATE),)
+                return
+        else:
             is_page = essence(response.content_type) in _PAGE_TYPES
             response.headers += _missing(response, _protection(response, is_page))
-        if response.headers or response.caching or request.user is not None:
-            _decide_caching(request, response, _UNSTORED if is_page else PRIVATE)
-            if self._secures_cookies and _value(response, SET_COOKIE):
-                self._secure_cookies(request, response)
+        _decide_caching(request, response, _UNSTORED if is_page else PRIVATE)
+        if self._secures_cookies and _value(response, SET_COOKIE):
+            self._secure_cookies(request, response)
 
     def _secure_cookies(self, request: Request, response: Response) -> None:
         if is_local_site(request):
