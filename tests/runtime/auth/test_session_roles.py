@@ -10,7 +10,9 @@ from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import manifest_of
 from tests.runtime.http.socket_nodes import HANDSHAKE, read_until
+from tests.support.clusters import Cluster, build
 from tests.support.nodes import ServedNode
+from tests.support.waiting import wait_until
 
 ROLES = """on roles_of(caller: Caller) -> List<String> [session_roles] {
         require caller.user != "banned" else 401 "banned"
@@ -89,6 +91,36 @@ def test_a_withdrawn_role_ends_everywhere_at_the_next_request(tmp_path, request,
             assert b"secret" not in read_until(stream, b"0\r\n\r\n")
             chat.sendall(b"\x81\x82\0\0\0\0hi")
             assert b"heard" not in read_until(chat, b"\x88")  # the frame that closes it
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("store", ["strong", "eventual", "postgres"])
+def test_a_role_ends_when_another_node_withdraws_it(tmp_path, request, store):
+    consistency = "strong" if store == "postgres" else store
+    scale = f"scale {{ replicas: 2, consistency: {consistency} }}\n"
+    with Cluster(build(scale + PROGRAM, tmp_path), tmp_path) as cluster:
+        if store == "postgres":
+            environment = {"SOMA_DATABASE_URL": request.getfixturevalue("database_url")}
+            for _ in range(2):
+                cluster.add(environment=environment).start()
+            first, second = (node.wait_ready() for node in cluster.nodes)
+        else:
+            first, second = cluster.of(2)
+        cookie = first.request("POST", "/login/ann").headers["Set-Cookie"].partition(";")[0]
+
+        def withdraw_or_grant(roles):
+            assert second.request("PUT", "/roles/ann", roles).status == 200
+            if store == "eventual":
+                wait_until(
+                    lambda: first.request("GET", "/me", Cookie=cookie).body["roles"] == roles,
+                    "the roles have arrived",
+                )
+
+        for method, path in [("POST", "/note/hi"), ("GET", "/vault")]:
+            withdraw_or_grant(["admin"])
+            assert {first.request(method, path, Cookie=cookie).status for _ in range(40)} == {200}
+            withdraw_or_grant([])
+            assert first.request(method, path, Cookie=cookie).status == 403
 
 
 @pytest.mark.parametrize("target", ["GET /note", "GET /vault", "POST /note/b"])
