@@ -54,16 +54,16 @@ def test_peers_exchange_signals_and_a_watcher_sees_both(tmp_path: Path) -> None:
             a.line(f"[bus] connected to localhost:{b.bus_port}")
             n = 0
             while not tail.lines:  # until the watcher is there
-                a.get(f"/shout/word/{n}")
+                a.post(f"/shout/word/{n}")
                 n += 1
             assert b.get("/look/word")["result"] in range(n)
-            b.get("/shout/back/7")
+            b.post("/shout/back/7")
             tail.line('noted[\\"back\\", 7]')
             tail.line('"EVENT _handled"')  # said after the handler, so perhaps later than that
             seen = [json.loads(line) for line in tail.lines]
             assert {entry["name"] for entry in seen} == {"EVENT", "EVENT _handled"}
             assert {entry["direction"] for entry in seen} == {"in", "out"}
-            a.get("/sneak")
+            a.post("/sneak")
             b.line("[bus] no handler for '_noted'")
             assert b.get("/look/secret")["result"] == -1
     assert a.lines[-1].endswith(" info: stopping"), a.lines

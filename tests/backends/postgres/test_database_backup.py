@@ -37,6 +37,7 @@ cell Shop {
         brief: Map<String, Int> [persistent, ttl(1d)]
         diary: List<String> [persistent]
         secrets: Map<String, String> [persistent, encrypted, versioned]
+        secret_diary: List<String> [encrypted]
         ran: Map<String, Int> [persistent]
     }
     state order { initial: new  new -> paid -> sent  paid -> late }
@@ -57,7 +58,7 @@ cell Shop {
     }
     on note(line: String) {
         diary.append(line)
-        secrets.append(line)
+        secret_diary.append(line)
         next_id()
     }
     on remind(what: String) { ran.set(what, 1) }
@@ -66,7 +67,7 @@ cell Shop {
             "items", [items.len, items.get("k1"), items.get("k2"), items.get("__reserved")],
             "query", items.values |> filter(item => item.n == 3) |> len(),
             "others", [brief.get("a"), secrets.get("a"), get_status("o\\t1")],
-            "logs", [diary.list, secrets.list],
+            "logs", [diary.list, secret_diary.list],
         )
     }
     on runs() { ran.keys |> map(name => [name, ran.get(name)]) }
@@ -307,7 +308,9 @@ def test_a_failed_restore_changes_nothing(embedded, tmp_path, database_url, caps
         assert soma_exit_code("restore", file, "--database", database_url, *options) == 1
         return capsys.readouterr().err
 
-    assert "'Shop.secrets' must be encrypted again: name the key with --key-file" in error_of(good)
+    assert "'Shop.secret_diary' must be encrypted again: name the key with --key-file" in error_of(
+        good
+    )
     bad.write_bytes(bytes(32))
     assert "wrong encryption key" in error_of(good, "--key-file", bad)
     bad.write_bytes(good.read_bytes()[:-200])
