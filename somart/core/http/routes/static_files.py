@@ -11,14 +11,11 @@ import re
 import stat
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...values.media_types import content_type_of
 from ..messages.message import Request, Response
 from .response_builder import plain
-
-if TYPE_CHECKING:
-    pass
 
 _GZIP_LEVEL = 4
 """Each response is compressed anew, and higher levels save few bytes for their time."""
