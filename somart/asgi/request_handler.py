@@ -140,7 +140,8 @@ class AsgiExchange:
         """Log program failures only; the ASGI server has its own access log."""
         if response.error is not None and response.status == 500:
             log = self._site.log
-            log.line(f"error: {self._scope['method']} {self._scope['path']}: {response.error}")
+            path, error = log.shown_request(self._scope["path"], response.error)
+            log.line(f"error: {self._scope['method']} {path}: {error}")
             if response.location is not None:
                 log.location(response.location)
 

@@ -7,11 +7,11 @@ prints after `error: `. `kind` classifies the error for Python callers.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
 from .base import limits
-from .base.log_escaping import masked
+from .base.secret_text import mask_text, without_settings
 
 TYPE = "TypeError"
 UNDEFINED_VARIABLE = "UndefinedVar"
@@ -80,6 +80,9 @@ class SomaError(Exception):
     is_concealed = False
     """Whether the message may quote encrypted data, so that only the log may have it."""
 
+    secrets: Sequence[str] = ()
+    """The secrets among the variables of the failed call, which its message may quote."""
+
     client_message = ""
     """The message for HTTP clients, if this one names slots or constructs of the language."""
 
@@ -102,13 +105,18 @@ class SomaError(Exception):
     """The number of `delegate` calls that have passed the error on."""
 
     def __init__(self, message: str, kind: str = TYPE) -> None:
-        self.message = masked(message)
+        self.message = without_settings(message)
         super().__init__(self.message)
         self.kind = kind
 
     def conceal(self) -> None:
         """Keep the message from clients, if the runtime wrote it and may have quoted a value."""
         self.is_concealed = self.value is None and self.kind in (TYPE, INTERNAL)
+
+    def mask(self) -> None:
+        """Remove the `secrets` from the message of a failure, before anybody logs it."""
+        self.message = mask_text(self.message, self.secrets)
+        self.args = (self.message,)
 
     @property
     def bare_message(self) -> str:
@@ -189,7 +197,7 @@ def require_failed(message: str) -> SomaError:
     """Return the error for a failed `require`, `ensure`, invariant or transition."""
     error = SomaError(f"require failed: {message}", REQUIRE_FAILED)
     error.failed_check = "requirement"
-    error.requirement = masked(message)
+    error.requirement = without_settings(message)
     if message.endswith(CONSTRAINT_VIOLATED):
         error.required_reason = error.requirement.removesuffix(CONSTRAINT_VIOLATED)
     return error

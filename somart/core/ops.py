@@ -11,7 +11,7 @@ from decimal import Decimal
 from inspect import iscoroutinefunction
 from typing import NoReturn, TypeVar
 
-from .base.log_escaping import masked
+from .base.secret_text import without_settings
 from .errors import (
     CONSTRAINT_VIOLATED,
     REQUIRE_FAILED,
@@ -303,7 +303,7 @@ def ensure(v: Value) -> None:
 def rejected(status: int, value: Value) -> SomaError:
     """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
     error = require_failed(f"{text(value)}{CONSTRAINT_VIOLATED}")
-    error.status, error.value = status, masked(value) if type(value) is str else value
+    error.status, error.value = status, without_settings(value) if type(value) is str else value
     return error
 
 

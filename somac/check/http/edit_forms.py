@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from somart.core.base.log_escaping import is_secret_field
+from somart.core.base.secret_text import is_secret_field
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children

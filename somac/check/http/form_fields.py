@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from somart.core.base.log_escaping import is_secret_field
+from somart.core.base.secret_text import is_secret_field
 
 from ...frontend import nodes as n
 from ...frontend.expansion.wire_notes import NOT_SECRET, WIRE, note_of

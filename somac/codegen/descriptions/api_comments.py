@@ -14,7 +14,7 @@ _SENTENCE_END = re.compile(r"\.\s+(?![a-z])|\.$|\n\s*\n")
 
 
 def api_comments(program: Program) -> dict[str, str]:
-    """Return the comments by `Cell`, `Cell.handler`, `Type` and `Type.field`.
+    """Return the `///` comments by `Cell`, `Cell.handler`, `Type` and `Type.field`.
 
     The first sentence of a handler's `///` comment is also under `Cell.handler summary`.
     """
@@ -26,8 +26,6 @@ def api_comments(program: Program) -> dict[str, str]:
         text = comment_above(source, start, "///")
         if text and isinstance(node, n.Handler):
             comments[f"{name} summary"] = " ".join(_SENTENCE_END.split(text)[0].split())
-        if not text:
-            text = comment_above(source, start)
         if text:
             comments[name] = text.replace("  \n", "\n")
     return comments

@@ -12,7 +12,7 @@ from functools import cache
 from importlib import import_module
 from typing import Any
 
-from .log_escaping import masked
+from .secret_text import mask_text
 from .url_credentials import without_url_paths
 
 FAILURES = logging.getLogger("soma.failures")
@@ -45,9 +45,9 @@ def _without_secrets(event: dict[str, Any], _hint: object) -> dict[str, Any]:
             data = breadcrumb.get("data", {})
             url = str(data.get("url") or data.get("url.full") or "")
             others = {name: value for name, value in data.items() if not _URL_FIELD.search(name)}
-            breadcrumb["data"] = {**others, "url": masked(without_url_paths(url))}
+            breadcrumb["data"] = {**others, "url": mask_text(without_url_paths(url))}
         if message := breadcrumb.get("message"):
-            breadcrumb["message"] = masked(without_url_paths(message))
+            breadcrumb["message"] = mask_text(without_url_paths(message))
     return event
 
 

@@ -933,6 +933,12 @@ EDIT_CHARS = 262_144
 EDIT_RETENTION_MS = 365 * 86_400_000
 """How long the record of an operator's write is kept."""
 
+SECRET_SEARCH_VALUES = 100
+"""How many of a failed call's values are searched for the secrets that its error may quote."""
+
+SHORTEST_SECRET = 6
+"""Masking shorter secrets in a message would garble unrelated words and numbers."""
+
 DATA_SHOWN = 4_000
 """Characters of a value shown with its entity."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from ..base.secret_text import mask_text
 from ..errors import CONCEALED
 from ..model.slot_properties import SlotRules, rules_of
 from ..txn.outbox.job_failures import LOST_ACCESS
@@ -35,7 +36,7 @@ def outbox_rules(cell: Cell) -> SlotRules:
 def shown_error(outbox: TableHandle, message: str) -> str:
     """Return the error of a job or a step, or only its status if it may quote a secret."""
     if message in ("", CONCEALED, LOST_ACCESS) or not outbox.rules.has_run_secrets:
-        return message
+        return mask_text(message)
     return without_values(message)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any
 
 from ..context.external_effects import OUTCOME_UNKNOWN
@@ -77,3 +78,10 @@ def _own_info(app: App, job: Job) -> HandlerInfo:
     if found is None:
         raise no_handler(job.handler, job.cell)
     return found[0]
+
+
+def named_arguments(app: App, job: Job) -> list[tuple[str, Value]]:
+    """Return a job's arguments with the names of their parameters, or "" if that is unknown."""
+    handler = find_handler(app, job, job.handler)
+    names = job.params or (handler[0].params if handler else ())
+    return list(zip(chain(names, repeat("")), job.args, strict=False))

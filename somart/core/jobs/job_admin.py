@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
-from ..base.log_escaping import HIDDEN, SECRET_NAME, masked, printable
+from ..base.log_escaping import printable
+from ..base.secret_text import MASK, mask_text
 from ..context.call_context import BY_HAND, OPERATOR, SYSTEM, Identity, call_scope
 from ..errors import REQUIRE_FAILED, SomaError
 from ..executor.concealment import shown_error
-from ..executor.job_binding import find_handler, missing_for
+from ..executor.job_binding import find_handler, missing_for, named_arguments
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE, RUN
 from ..executor.workflow_jobs import failing_jobs, is_retryable, run_of, typed_id
 from ..model.step_labels import handler_label
@@ -35,7 +36,8 @@ from ..txn.outbox.job_outbox import (
 from ..txn.outbox.job_runs import JobRun
 from ..txn.outbox.job_status import record_end
 from ..txn.transaction import CURRENT, fetched, repeatable
-from ..values.file_references import described_text
+from ..values import text
+from ..values.masking import mask
 from .outbox_feed import JobRef
 from .transactions import transact
 
@@ -254,9 +256,7 @@ def _update(
 def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     running, owner = ref in app.calls_running, run_of(app, job)
     # The other arguments of a step have generated names, so secrets among them cannot be masked.
-    arguments = masked(owner.run) if owner else ", ".join(_arguments(app, job))
-    if not owner and ref[0].rules.has_run_secrets:
-        arguments = ", ".join(HIDDEN for _ in job.args)
+    arguments = mask_text(owner.run) if owner else _arguments(app, ref, job)
     name = handler_label(job.runs).partition(" ")[0]
     return {
         "key": job_id_of(ref.key),
@@ -270,10 +270,10 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     }
 
 
-def _arguments(app: App, job: Job) -> Iterator[str]:
-    """Yield a job's arguments for display, masking those that are named like secrets."""
-    found = find_handler(app, job, job.handler)
-    names = job.params or (found[0].params if found is not None else ())
-    for at, value in enumerate(job.args):
-        secret = at < len(names) and SECRET_NAME.search(names[at])
-        yield HIDDEN if secret else masked(described_text(value))[: limits.ARGUMENT_SHOWN]
+def _arguments(app: App, ref: JobRef, job: Job) -> str:
+    """Return a job's arguments for display. Those of an encrypted job may all be secret."""
+    is_hidden = ref[0].rules.encrypted or ref[0].rules.has_run_secrets
+    return ", ".join(
+        MASK if is_hidden else text(mask(value, name))[: limits.ARGUMENT_SHOWN]
+        for name, value in named_arguments(app, job)
+    )

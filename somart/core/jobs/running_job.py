@@ -14,6 +14,7 @@ from functools import partial, wraps
 from typing import TYPE_CHECKING
 
 from ..base.log_escaping import printable
+from ..base.secret_text import mask_text
 from ..base.url_credentials import without_url_paths
 from ..context import trace_context
 from ..context.call_context import LATER, JobAudience, call_scope
@@ -21,7 +22,7 @@ from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
 from ..executor.concealment import shown_error, without_values
 from ..executor.file_transfer import FileScope
-from ..executor.job_binding import arguments_for, cell_of, find_handler
+from ..executor.job_binding import arguments_for, cell_of, find_handler, named_arguments
 from ..executor.workflow_jobs import admission_of, failure_of, resume_run, run_of
 from ..migrations.converter import RowFailure
 from ..model.error_location import trace_lines
@@ -45,6 +46,7 @@ from ..txn.outcomes.call_metrics import is_rejection
 from ..txn.outcomes.failure_reports import report_failure
 from ..txn.transaction import CURRENT, fetched, prefetch, repeatable
 from ..values import Value
+from ..values.masking import secrets_in
 from ..values.string_format import excerpt
 from .job_batches import JobBatches
 from .transactions import commit, resolved
@@ -222,7 +224,7 @@ class RunningJob:
             if why is None:
                 return job.with_result(outcome)
             if self._error is None:
-                self._error = self._error_for(why)
+                self._error = self._error_for(job, why)
                 self._app.call_metrics.recount(cause, self._error)
         if self._is_interrupted:
             await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
@@ -235,7 +237,7 @@ class RunningJob:
             late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
             why = CANCELLED_ERROR if attempt.stop_requested else late
             if not attempt.stop_requested:
-                self._error = self._error_for(late)
+                self._error = self._error_for(job, late)
                 with attempt.running():  # which knows what it was waiting for
                     self._app.call_metrics.count(cause, self._error)
         return self._after_failure(job, why, attempt.retry_after, attempt.was_redirected)
@@ -269,12 +271,14 @@ class RunningJob:
         why = failure_of(self._app, job, error)
         return {**why, "concealed": True} if error.is_concealed else why
 
-    def _error_for(self, why: Mapping[str, Value]) -> SomaError:
+    def _error_for(self, job: Job, why: Mapping[str, Value]) -> SomaError:
         """Return the error for a failure that the handler has returned, such as a response."""
         rules, message = self.outbox.table.rules, public_error(why)
         may_quote_secrets = rules.encrypted or rules.has_run_secrets
         error = SomaError(without_values(message) if may_quote_secrets else message)
         error.status = declined_status(why)
+        error.secrets = secrets_in(named_arguments(self._app, job))
+        error.mask()
         return error
 
     def _after_failure(
@@ -283,8 +287,9 @@ class RunningJob:
         now, draw = self._app.engine.clock(), self._rng.random()
         has_callback = _has_failure_handler(self._app, job)
         after = job.failed(why, now, draw, has_callback, retry_after, was_redirected)
+        error, self._error = self._error or self._error_for(job, why), None
+        after = replace(after, error=mask_text(after.error, error.secrets))
         _report(self._app, self.outbox, job, after)
-        error, self._error = self._error or self._error_for(why), None
         is_last = after.is_dead or after.stage != job.stage
         is_expected = after.cancelled or after.endpoint_failed or is_rejection(error)
         if after.is_dead or (not is_expected and (is_last or not job.error)):

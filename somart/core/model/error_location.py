@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from types import CodeType, FrameType, TracebackType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from .program_spec import QUERY_FUNCTION, QUERY_METHOD, SourceMap
 
@@ -34,6 +34,13 @@ def locate(error: BaseException, source_map: SourceMap) -> Location | None:
         if (location := _location(source_map.find_instruction(entry), source_map)) is not None:
             return location
     return None
+
+
+def variables(error: BaseException, source_map: SourceMap) -> Iterator[tuple[str, Any]]:
+    """Yield the variables of the generated frames of an error, the innermost first."""
+    for entry in _frames(error)[:_EXAMINED_FRAMES]:
+        if source_map.find_instruction(entry) is not None:
+            yield from entry.tb_frame.f_locals.items()
 
 
 def _is_query(code: CodeType) -> bool:

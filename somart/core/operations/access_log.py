@@ -15,7 +15,8 @@ from typing import Any, TextIO
 
 from ..base.error_tracking import NODE
 from ..base.exception_summary import stand_in, summarize
-from ..base.log_escaping import SECRETS, masked, printable
+from ..base.log_escaping import printable
+from ..base.secret_text import mask_text
 from ..base.url_credentials import without_secret_parameters, without_url_paths
 from ..context import trace_context
 from ..context.call_context import CAUSE, ENTITY, CallContext
@@ -103,6 +104,7 @@ class ServerLog:
         self.verbose = verbose
         self.structured = form == JSON
         self.node = UNNAMED
+        self.shown_path: Callable[[str], str] = str
         self._stream = stream
         self._clock = clock
 
@@ -114,7 +116,7 @@ class ServerLog:
         for line in text.split("\n"):
             self.record(*split_level(line))
         if text.startswith(f"{ERROR}: "):
-            NODE.error(printable(without_url_paths(split_level(text)[1])))
+            NODE.error(printable(mask_text(without_url_paths(split_level(text)[1]))))
 
     def error(self, text: str) -> None:
         """Write each line of a program's failure, of which `report_failure` tells the trackers."""
@@ -135,7 +137,7 @@ class ServerLog:
 
     def shaped(self, level: str, text: str, fields: Fields | None = None) -> str:
         """Return the line in the configured log format."""
-        now, text = self._clock(), masked(text) if SECRETS else text
+        now, text = self._clock(), mask_text(text)
         if not self.structured:
             return as_text(now, self.node, level, text)
         return as_json(now, self.node, level, text, {**_context_fields(), **(fields or {})})
@@ -168,8 +170,9 @@ class ServerLog:
         """Log `{METHOD} {url} → {status} {ms}ms`, the error for a 500, any reads and the user."""
         if not self.requests:
             return
+        target, error = self.shown_request(target, error)
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
-        method, target = printable(method), printable(without_secret_parameters(target))
+        method, target = printable(method), printable(target)
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
         is_unready = (status, target) == (503, "/__soma/ready")  # as at every start and stop
         level = WARNING if is_unready else ERROR if status >= 500 else INFO
@@ -181,6 +184,14 @@ class ServerLog:
         shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}
         self.record(level, text, {**shown, "user": user, "error": error, **(fields or {})})
 
+    def shown_request(self, target: str, error: str | None) -> tuple[str, str | None]:
+        """Return a request's target and its error, which may quote that, without secrets."""
+        path, separator, query = target.partition("?")
+        shown = self.shown_path(path)
+        if error is not None:
+            error = mask_text(without_secret_parameters(error.replace(path, shown)))
+        return shown + without_secret_parameters(separator + query), error
+
     def withheld(self, request_id: str, message: str, route: str, location: str | None) -> None:
         """Log the message of an error, of which the client has received only the `request_id`."""
         where = route if location is None else f"{route} at {location}"
@@ -190,6 +201,7 @@ class ServerLog:
     def denial(self, path: str, reason: str) -> None:
         """Log why a caller's credentials were rejected. The client chooses part of the reason."""
         if reason:
+            path = self.shown_path(path)
             self.record(INFO, f"auth: denied {printable(path[:200])}: {printable(reason[:500])}")
 
     def location(self, location: str, status: int = 500) -> None:
@@ -201,7 +213,9 @@ class ServerLog:
         """Log an internal server error with its traceback."""
         for text in "".join(traceback.format_exception(error)).splitlines():
             self.record(ERROR, f"internal error: {printable(text)}")
-        summaries = [item._replace(message=printable(item.message)) for item in summarize(error)]
+        summaries = [
+            item._replace(message=printable(mask_text(item.message))) for item in summarize(error)
+        ]
         NODE.error("internal error", exc_info=stand_in(summaries))
 
     def detail(self, name: str, value: str) -> None:
@@ -235,7 +249,7 @@ class HandlerStdout:
 
     def write(self, text: str) -> int:
         try:
-            written = self._stream.write(masked(text))
+            written = self._stream.write(mask_text(text))
             self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
         except (OSError, ValueError):
             return len(text)

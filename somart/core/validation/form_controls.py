@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..base.log_escaping import is_secret_field
+from ..base.secret_text import is_secret_field
 from .browser_controls import item_type
 from .declared_types import ListType, RecordType, Type, is_string
 

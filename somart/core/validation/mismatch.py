@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from itertools import takewhile
 from typing import NamedTuple
 
-from ..base.log_escaping import masked
+from ..base.secret_text import without_settings
 from ..values import Value
 from ..values.file_references import described
 from ..values.json_codec import to_json
@@ -91,5 +91,5 @@ def _beginning(value: Value, budget: list[int]) -> Value:
     if type(value) is dict:
         items = takewhile(lambda _: budget[0] > 0, value.items())
         return {key[:_SHOWN_CHARS]: _beginning(item, budget) for key, item in items}
-    value = masked(value) if type(value) is str else value
+    value = without_settings(value) if type(value) is str else value
     return value[:_SHOWN_CHARS] if type(value) in (str, bytes) else value

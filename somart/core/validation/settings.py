@@ -11,7 +11,8 @@ from io import StringIO
 from pathlib import Path
 from urllib.parse import quote, quote_plus
 
-from ..base.log_escaping import SECRETS
+from ..base.limits import SHORTEST_SECRET
+from ..base.secret_text import SECRETS
 from ..base.text_decoding import TextDecodingError, decode_text
 from ..errors import SomaError
 from ..model.program_spec import SettingSpec
@@ -26,8 +27,6 @@ from .mismatch import TypeMismatch
 
 FILE_VARIABLE, FILE, TEST_FILE = "SOMA_ENV_FILE", ".env", ".env.test"
 FILE_BYTES = 1 << 20
-SHORTEST_MASKED = 6
-"""Masking shorter secrets would garble unrelated words and numbers."""
 
 _UNITS = {"ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION = re.compile(rf"([0-9]{{1,18}}(?:\.[0-9]{{1,3}})?)({'|'.join(_UNITS)})")
@@ -209,6 +208,6 @@ def _spellings(secret: Value) -> Iterator[str]:
             yield from _spellings(part)
         return
     for line in map(str.strip, text(secret).splitlines()):
-        if len(line) >= SHORTEST_MASKED:
+        if len(line) >= SHORTEST_SECRET:
             yield from (line, repr(line)[1:-1], json.dumps(line, ensure_ascii=False)[1:-1])
             yield from (escape(line, "", errors="replace") for escape in (quote, quote_plus))

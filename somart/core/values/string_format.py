@@ -7,7 +7,7 @@ from abc import abstractmethod
 from decimal import Decimal
 from typing import Any
 
-from ..base.log_escaping import masked
+from ..base.secret_text import without_settings
 from .byte_strings import base64_of
 
 _EXCERPT_CHARS = 80
@@ -84,7 +84,11 @@ def excerpt(v: Any) -> str:
     """Return a value as an error message shows it: as in source code, and shortened."""
     if v is None:
         return "()"
-    shown = quote(masked(v)[: _EXCERPT_CHARS + 1]) if type(v) is str else masked(text(v))
+    shown = (
+        quote(without_settings(v)[: _EXCERPT_CHARS + 1])
+        if type(v) is str
+        else without_settings(text(v))
+    )
     return shown if len(shown) <= _EXCERPT_CHARS else f"{shown[:_EXCERPT_CHARS]}…"
 
 

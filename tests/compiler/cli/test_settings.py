@@ -12,7 +12,7 @@ from somac.eval_compiler import Rejected, compile_code
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
-from somart.core.base.log_escaping import SECRETS
+from somart.core.base.secret_text import SECRETS
 from somart.core.errors import SomaError
 from somart.embedded import open_app
 from somart.testing import TestApp

@@ -14,7 +14,7 @@ PROFILES = """cell type Profile { name: String }
 cell type User { ...Profile, hash: String }
 cell Users {
     on _load() -> User { { name: "ann", hash: "x1" } }
-    // Shows the profile.
+    /// Shows the profile.
     on show() -> Profile [%s] { _load() }
 }"""
 NOTES = """cell Notes { on owner(req: Request) [%s] { lowercase(req.user) } }

@@ -26,7 +26,8 @@ cell type Token {
 cell type Scan { title: String, pages: List<Bytes> }
 /// Accounts.
 cell Users [prefix: API] {
-    // Log <in>.
+    // TODO: a private remark.
+    /// Log <in>.
     on login(username: String, password: String) -> Token [POST "/token"] {
         { access_token: issue_token(username), token_type: "bearer" }
     }
@@ -35,6 +36,7 @@ cell Users [prefix: API] {
     }
 }
 cell Files [prefix: "{API}/orgs/{org}", tag: "Documents"] {
+    // TODO: page this.
     on listed(org: Int) [GET "", user] { [org] }
     on attach(org: Int, file: Bytes) [POST "/files", role(admin)] { len(file) }
     on scan(org: Int, scan: Scan) [POST "/scans"] { len(scan.pages) }
@@ -110,8 +112,9 @@ def test_openapi_has_tags_forms_uploads_and_the_password_flow():
     assert fields("/orgs/{org}/scans", MULTIPART)["pages"]["items"]["format"] == "binary"
 
 
-def test_plain_comments_are_published():
+def test_only_doc_comments_are_published():
     page = served().ask("GET", "/docs").body
     for shown in ("Accounts.", "A JWT.", "<mark>role admin</mark>", 'type="file" multiple'):
         assert shown in page
-    assert "Log &lt;in&gt;." in page
+    assert "Log &lt;in&gt;" in page
+    assert "TODO" not in page

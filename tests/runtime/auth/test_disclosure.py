@@ -19,11 +19,11 @@ PROGRAM = """cell A {
         plain: Map<String, Any>
         vault: Map<String, Any> [encrypted]
     }
-    on fill() { plain.set("k", { hash: "row-1" })  vault.set("k", { hash: "row-2" }) }
+    on fill() { plain.set("k", { note: "row-1" })  vault.set("k", { note: "row-2" }) }
     on fail() { plain.get("k") + 1 }
     on ws(message: String) { fail() }
     on secret() { vault.get("k") + 1 }
-    on parse() { decimal(vault.get("k").hash) }
+    on parse() { decimal(vault.get("k").note) }
     on batch() { each 10 row in vault.values { plain.set("x", row + 1) } }
     on busy() { require vault.get("k") == () else 503 "closed for today" }
     MORE

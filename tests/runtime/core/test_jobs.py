@@ -410,7 +410,7 @@ def test_secret_arguments_are_redacted() -> None:
         await shop.call("hide", "s3cr3t")
         found = await list_jobs(shop.app)
         assert (found["stopped"], found["waiting"]) == (0, 1)
-        assert found["calls"][0]["call"] == "Shop.keep(…, 1)"
+        assert found["calls"][0]["call"] == "Shop.keep(••••••, 1)"
 
     run(body)
 

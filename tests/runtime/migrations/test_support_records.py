@@ -7,9 +7,10 @@ import pytest
 import trio
 
 from somart.core.base import limits
-from somart.core.executor.audit.masking import MASK, mask
+from somart.core.base.secret_text import MASK
 from somart.core.operations.dashboard.support_api import Operator, respond
 from somart.core.schema.start import check_schema_blocking
+from somart.core.values.masking import mask
 from tests.runtime.migrations.migration_steps import call, finish, opened, started, stored
 
 pytestmark = pytest.mark.slow

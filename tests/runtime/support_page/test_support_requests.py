@@ -6,7 +6,7 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from somart.core.executor.audit.masking import MASK
+from somart.core.base.secret_text import MASK
 from tests.runtime.support_page.helpdesk import SOURCE, Helpdesk
 from tests.support.commands import soma_output
 
@@ -230,7 +230,7 @@ def test_eval_records_its_writes_up_to_a_bound(desk):
     assert [write["rows"] for write in desk.show("orgs", "1109")["bulk_writes"]] == [11]
     assert desk.history("cards", "bob")[0][:2] == (change["by"], "created")
     stored = b"".join(file.read_bytes() for file in desk.node.directory.glob("data/soma.db*"))
-    assert b"soma eval" in stored
+    assert b"Desk.orgs" in stored
     assert b"5555-5555" not in stored
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from ...base.secret_text import MASK, is_secret_name
 from ...errors import SomaError, invalid_value
 from ...model.workflow_spec import is_generated
 from ...storage.interface import TRANSIENT, Reader
@@ -15,7 +16,7 @@ from ...txn.slots.int_slot import CANONICAL_INT
 from ...txn.slots.slot import Slot
 from ...values import Value, Variant, text
 from ...values.json_codec import parse_if_json, to_json
-from .masking import MASK, is_secret_name, mask
+from ...values.masking import mask
 
 KEY, VALUE, ERROR = "_key", "_value", "_error"
 """The field names of a row's key, of a row that is no record, and of why a row is unreadable."""
@@ -64,8 +65,7 @@ class SlotView:
         """Return a row's value without its secrets."""
         if self.slot.rules.encrypted:
             return MASK
-        is_secret = self.record is None and is_secret_name(self.decl.name)
-        return mask(value, is_secret, self._not_secret)
+        return mask(value, "" if self.record else self.decl.name, self._not_secret)
 
     def is_secret(self, field: str) -> bool:
         """Return whether the name of a field makes it a secret."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
 from ...context.call_context import CallContext
@@ -14,6 +14,11 @@ class SiteLog(Protocol):
     requests: bool
     verbose: bool
     structured: bool
+    shown_path: Callable[[str], str]
+    """Returns a request's path without its secrets. The site sets it."""
+
+    def shown_request(self, target: str, error: str | None) -> tuple[str, str | None]:
+        """Return a request's target and its error, which may quote that, without secrets."""
 
     def line(self, text: str) -> None:
         """Write each line of `text`, at the level that its prefix states."""

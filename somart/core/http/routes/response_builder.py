@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from ...base.secret_text import mask_text
 from ...errors import (
     FINAL,
     SomaError,
@@ -195,7 +196,7 @@ def error_reply(
     Cluster errors include `definite`, which is true if the request certainly had no effect and can
     be retried. A failure in an `each` includes the number of items `stored`.
     """
-    message = str(error)
+    message = mask_text(str(error), error.secrets)
     if is_markup(error.value):
         return Response(error.status or 500, _encode(text(error.value)), HTML_TYPE, error=message)
     if type(error.value) is list:

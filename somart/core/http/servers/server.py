@@ -12,9 +12,10 @@ from dataclasses import replace
 import trio
 
 from ...base.listeners import WARNING_SECONDS, RetryingListener
-from ...base.url_credentials import without_secret_parameters
+from ...base.secret_text import MASK
 from ...context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
 from ...executor.call_queue import CONNECTIONS, Overloaded
+from ...values.masking import mask
 from ..messages.limits import ServeLimits
 from ..messages.message import Request, Response, encode
 from ..messages.request_parser import RequestParser
@@ -71,25 +72,32 @@ class HttpServer:
             )
             if response.location is not None and not log.structured:
                 log.location(response.location, status)
-        if log.verbose:
-            log.detail("response body", response.body.decode("utf-8", "replace"))
+        # The body of an error may quote a secret that only its message is known to be rid of.
+        if log.verbose and response.error is not None:
+            log.detail("error", log.shown_request(request.target, response.error)[1] or "")
+        elif log.verbose:
+            is_secret = request.call is not None and request.call.has_secrets
+            body = response.body.decode("utf-8", "replace")
+            log.detail("response body", MASK if is_secret else mask(body))
 
     def _end(self, span: TraceSpan, request: Request, response: Response, sender: str) -> None:
         """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
         route = self.site.routing.route_of(request)
         handler = self.site.routing.handler_of(request) if route is None else route.path
         name, attributes = method_attributes(request.method)
+        target, error = self.site.log.shown_request(request.target, response.error)
+        path, _, query = target.partition("?")
         attributes |= {
             "http.response.status_code": response.status,
             "http.route": handler,
             "url.scheme": "https" if self.site.proxies.secure(request, sender) else "http",
-            "url.path": request.path,
-            "url.query": without_secret_parameters(request.target).partition("?")[2] or None,
+            "url.path": path,
+            "url.query": query or None,
             "network.peer.address": sender or None,
             "soma.entity": request.entity,
             ERROR_TYPE: str(response.status) if response.status >= 500 else None,
         }
-        span.end(f"{name} {handler}" if handler else name, attributes, response.error)
+        span.end(f"{name} {handler}" if handler else name, attributes, error)
 
     def _fields(self, request: Request, response: Response) -> dict[str, object]:
         """Return the extra fields for a request's JSON log record."""

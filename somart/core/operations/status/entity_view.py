@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
-from ...base.log_escaping import SECRET_NAME
+from ...base.secret_text import is_secret_name, mask_text
 from ...errors import SomaError
 from ...executor.workflow_jobs import workflow_named
 from ...model.step_labels import with_labels
@@ -79,12 +79,12 @@ async def _data(app: App, cell: Cell, entity: str) -> Json:
     found: Json = {}
     for view in app.edit_log.views.values():
         slot, decl = view.slot, view.decl
-        if view.cell is not cell or slot.rules.encrypted or SECRET_NAME.search(decl.name):
+        if view.cell is not cell or slot.rules.encrypted or is_secret_name(decl.name):
             continue
         try:
             value = await app.run(cell, False, _stored_value, (slot, entity))
         except SomaError as error:
-            found[decl.name] = f"error: {error}"
+            found[decl.name] = mask_text(f"error: {error}")
             continue
         if value is not None:
             value = view.masked(value)

@@ -7,13 +7,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
-from ...base.log_escaping import HIDDEN, SECRET_NAME, masked
+from ...base.secret_text import MASK
 from ...executor.concealment import shown_error
 from ...executor.workflow_jobs import failing_jobs, is_retryable
 from ...model.workflow_spec import ABORTING, UNTIL, WorkflowSpec, in_steps, is_generated
 from ...txn.outbox.job_outbox import Job
-from ...values.file_references import described
 from ...values.json_codec import to_json
+from ...values.masking import mask
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -88,6 +88,5 @@ def _failure(job: Job, error: str) -> Json:
 
 
 def _shown(name: str, value: Any, is_hidden: bool) -> str:
-    if is_hidden or SECRET_NAME.search(name):
-        return HIDDEN
-    return masked(to_json(described(value)))[: limits.DATA_SHOWN]
+    shown = MASK if is_hidden else mask(value, name)
+    return MASK if shown == MASK else to_json(shown)[: limits.DATA_SHOWN]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...executor.audit.masking import MASK
+from ...base.secret_text import MASK
 from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...model.rule_spec import FOREIGN_KEY
 from ...values import Value

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from ...executor.audit.masking import MASK
+from ...base.secret_text import MASK
 from ...executor.audit.slot_view import VALUE, SlotView
 from ...values import Value, Variant
 from ...values.row_digest import row_digest

@@ -7,10 +7,10 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
+from ...base.secret_text import MASK
 from ...context.call_context import BY_HAND, SYSTEM, call_scope
 from ...errors import REQUIRE_FAILED, TYPE, SomaError
 from ...executor.audit.edit_log import CHANGED, DELETED, Author, Record, describe_change
-from ...executor.audit.masking import MASK
 from ...executor.audit.operator_writes import finish_operator_write
 from ...executor.audit.slot_view import Row, SlotView
 from ...executor.imported_ids import reserve_ids

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...base import limits
-from ...executor.audit.masking import MASK
+from ...base.secret_text import MASK
 from ...executor.audit.slot_view import VALUE, Row, SlotView, display_text
 from ...model.stored_types import ANY, RECORD_MARK, TypeName
 from ...validation.codecs import Codecs

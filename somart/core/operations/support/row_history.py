@@ -6,10 +6,10 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
+from ...base.secret_text import MASK
 from ...context.call_context import BY_HAND
 from ...errors import REQUIRE_FAILED, SomaError
 from ...executor.audit.edit_log import Record, describe_change
-from ...executor.audit.masking import MASK
 from ...executor.audit.slot_view import VALUE, Row, SlotView
 from ...storage.rows import Item, TableEntry
 from ...txn.slots.slot_history import LOG_START, Position, Version, newest, row_prefix

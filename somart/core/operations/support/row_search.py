@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
 import msgspec
 
 from ...base import limits
+from ...base.secret_text import MASK
 from ...errors import invalid_value
-from ...executor.audit.masking import MASK
 from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...storage.fetching import gather
 from ...storage.hints import yield_to_requests

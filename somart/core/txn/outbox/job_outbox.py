@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
 from ...base.key_digest import key_digest
-from ...base.log_escaping import masked
+from ...base.secret_text import mask_text
 from ...base.url_credentials import without_url_paths
 from ...context.call_context import Identity, JobAudience, job_identity
 from ...context.external_effects import OUTCOME_UNKNOWN
@@ -384,7 +384,7 @@ def due_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
 def public_error(why: Mapping[str, Value]) -> str:
     """Return the message of a failure for job listings and `job_status`, which clients may see."""
     message = CONCEALED if why.get("concealed") is True else without_database(text(why["error"]))
-    return without_url_paths(masked(message))[: limits.STORED_ERROR]
+    return without_url_paths(mask_text(message))[: limits.STORED_ERROR]
 
 
 def requeued_fields(now: int) -> dict[str, Value]:

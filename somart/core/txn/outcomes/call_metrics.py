@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from ...base import limits
 from ...base.log_escaping import printable
+from ...base.secret_text import mask_text
 from ...base.url_credentials import without_url_paths
 from ...context.call_context import LATER, CallContext
 from ...context.job_context import ATTEMPT
@@ -28,9 +29,10 @@ from ...errors import (
     SomaError,
     without_database,
 )
-from ...model.error_location import callers, locate
+from ...model.error_location import callers, locate, variables
 from ...model.program_spec import SourceMap
 from ...storage.rows import slot_of
+from ...values.masking import secrets_in
 
 BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),
@@ -256,6 +258,9 @@ class CallMetrics:
 
     def _record_failure(self, cause: CallContext, tally: HandlerMetrics, error: SomaError) -> None:
         name, rejection = HandlerName(cause.cell, cause.handler), is_rejection(error)
+        error.secrets = error.secrets or secrets_in(variables(error, self._source_map))
+        if not rejection:  # the message of a rejection is the program's response
+            error.mask()
         if (attempt := ATTEMPT.get()) is not None and attempt.endpoint_failed:
             rejection = True
             tally.ill = False
@@ -277,6 +282,7 @@ class CallMetrics:
         chain = () if rejection else callers(error, self._source_map)
         group.callers = tuple(line.partition(": ")[0] for line in chain)
         message = without_database(error.required_reason) or error.public_message
+        message = mask_text(message, error.secrets)
         group.message = printable(without_url_paths(message))[: limits.ERROR_SHOWN]
 
     def mark(self) -> None:

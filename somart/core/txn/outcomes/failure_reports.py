@@ -8,6 +8,7 @@ import traceback
 from ...base.error_tracking import FAILURES
 from ...base.exception_summary import ExceptionSummary, stand_in, summarize
 from ...base.log_escaping import HIDDEN, printable
+from ...base.secret_text import mask_text
 from ...base.url_credentials import without_url_paths
 from ...context import trace_context
 from ...context.call_context import CAUSE
@@ -64,7 +65,7 @@ def _public_summaries(error: SomaError) -> list[ExceptionSummary]:
     for summary in summarize(error):
         message = CONCEALED if error.is_concealed else without_database(summary.message)
         message = _PART_OF_URL.sub(HIDDEN, without_url_paths(message))
-        summaries.append(summary._replace(message=printable(message)))
+        summaries.append(summary._replace(message=printable(mask_text(message, error.secrets))))
     return summaries
 
 

@@ -64,10 +64,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "Chat.history": "The messages of a room that have not expired, oldest first.",
-        "_soma_settings": "How long a message stays in the history.",
-    },
     settings=(
         SettingSpec(
             name="CHAT_RETENTION",

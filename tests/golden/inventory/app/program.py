@@ -67,9 +67,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "Inventory.reserve": "One transaction: the order, its state and the stock change together or not at all."
-    },
     package=__package__,
     app_class=App,
 )

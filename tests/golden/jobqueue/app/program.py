@@ -66,9 +66,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "JobQueue.claim": "Gives the next job to a worker, or responds with 204 if there is none."
-    },
     settings=(SettingSpec(name="JOB_ATTEMPTS", type="Int [ge(1)]", default=("int", "3")),),
     package=__package__,
     app_class=App,

@@ -65,9 +65,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "KeyValue.write": "PUT /kv/KEY?version=3 writes only if the entry still has version 3 (0: must be new)."
-    },
     package=__package__,
     app_class=App,
 )

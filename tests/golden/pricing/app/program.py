@@ -67,10 +67,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "PricingEngine.confirm": "Each handler is one transaction: for an unknown trade, the 404 also undoes the transition.",
-        "PricingEngine.freeze": "Ends the day by freezing the unfinished trades, and returns their number.",
-    },
     package=__package__,
     app_class=App,
 )

@@ -57,8 +57,6 @@ PROGRAM = ProgramSpec(
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
-        "Edit": "`seen` is the note on which an edit is based, as the client has fetched it.",
-        "Org": "An organisation has no owner only while it is being erased.",
         "Orgs.create_org summary": "Create an organisation, which the caller owns",
         "Orgs.create_org": "Create an organisation, which the caller owns.",
         "Orgs.team summary": "Show an organisation with its members and invitations",
@@ -81,7 +79,6 @@ PROGRAM = ProgramSpec(
         "Accounts.me": "Show the caller's account.",
         "Accounts.change_email summary": "Confirm a new address with its mailed link",
         "Accounts.change_email": "Confirm a new address with its mailed link.",
-        "_soma_settings": "Links start with this setting, and not with a request's Host, which an attacker can choose.",
     },
     has_external_calls=True,
     file_links=(

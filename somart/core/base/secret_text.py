@@ -1,0 +1,78 @@
+"""Which names are those of secrets, and how secrets are found in a message.
+
+`values/masking.py` applies this to values (design/support.md).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+
+from .lazy_pattern import lazy_pattern
+
+MASK = "••••••"
+SECRETS: list[str] = []
+"""The values of the secret settings in this process."""
+
+_SECRET_FIELD = lazy_pattern(
+    r"(?!secretar|tokeni[sz])(?:passw|secret|token|api_?key)|passphrase|passcode"
+    r"|(?<![a-z])(?:pass|pwd|pin|otp|cvc|cvv)(?![a-z])",
+    re.IGNORECASE,
+)
+_CREDENTIAL_NAME = lazy_pattern(
+    r"(?:^|pw|key|reset|code|link)_?(?:hash(?:es)?$|hashed)|^pw$|totp"
+    r"|(?:private|signing|access|encryption)_?key|(?:recovery|backup|reset)_?code"
+    r"|api-key|^(?:proxy-)?authorization$|^(?:set-)?cookies?$",
+    re.IGNORECASE,
+)
+PASSWORD_HASH = lazy_pattern(
+    r"(?:\$(?:2[abxy]|[156y]|argon2(?:id|i|d)|scrypt|pbkdf2(?:-\w{1,10})?|bcrypt-sha256)\$"
+    r"|scrypt[$:][0-9]|pbkdf2[_:]sha[0-9])[^\s\"]{16,}"
+)
+"""Matches the result of `hash_password`, and the hashes that `check_password` accepts."""
+_NAMED_STRING = lazy_pattern(
+    r'(?<![\w-])([\w-]++)("?: ?(?:String\(|List\()?\[?|\()'
+    r'(?:(?<=\[)(?:String\()?"[^\]]*+|"(?:[^"\\]|\\.)*+"?)'
+)
+"""Matches `"name": "…"`, `name: ["…"`, and `name("…"`, also if the message ends within them."""
+_URL_PASSWORD = lazy_pattern(r"(://[^\s/:@]*+:)[^\s/@]++@")
+
+
+def is_secret_field(name: str) -> bool:
+    """Return whether a form takes a field for a secret, and so never shows it."""
+    return _SECRET_FIELD.search(name) is not None
+
+
+@lru_cache(maxsize=1024)
+def is_secret_name(name: str) -> bool:
+    """Return whether operators must not see a field, slot, variable or parameter of this name."""
+    return is_secret_field(name) or _CREDENTIAL_NAME.search(name) is not None
+
+
+def without_settings(text: str) -> str:
+    """Hide whole secret settings. Hiding prefixes too would let a client guess them piecemeal."""
+    for secret in SECRETS:
+        text = text.replace(secret, "[secret]")
+    return text
+
+
+def mask_text(text: str, secrets: Iterable[str] = ()) -> str:
+    """Return a message for operators, without the secrets that it quotes or the given `secrets`.
+
+    `no field 'x' in {"password": "abc"}` becomes `no field 'x' in {"password": "••••••"}`.
+    """
+    text = without_settings(text)
+    for secret in secrets:
+        text = text.replace(secret, MASK)
+    # Every log line comes by here, and most have none of these characters.
+    if '"' in text:
+        text = _NAMED_STRING.sub(_mask_if_secret, text)
+    if "@" in text:
+        text = _URL_PASSWORD.sub(rf"\1{MASK}@", text)
+    return PASSWORD_HASH.sub(MASK, text) if "$" in text else text
+
+
+def _mask_if_secret(named: re.Match[str]) -> str:
+    name, separator = named.groups()
+    return f'{name}{separator}"{MASK}"' if is_secret_name(name) else named[0]
