@@ -150,6 +150,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         self.local.open()
         self.shared.open()
         self.log.open()
+        self.local.encrypt_old_rows()
         if intent_tables is not None:
             self.strong.halves.open(*intent_tables)
 

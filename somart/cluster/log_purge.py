@@ -13,12 +13,14 @@ from ..core.backends.placement import ANSWERS
 from ..core.base import limits
 from ..core.errors import UNAVAILABLE, SomaError
 from ..core.protocols.wire.raft_messages import Entry
+from .eventual.replica_state import EXPIRED_MS
 from .online_backup import confirm_read
 from .raft.errors import ConsensusFailure
 from .raft.proposal import Proposal, RangeProposal, TransactionId, unpack
 from .raft.replicated_state import WINDOW_KEYS, CommandOutcome
 
 if TYPE_CHECKING:
+    from ..core.backends.tables.table import Table
     from .bootstrap import ClusterNode
     from .raft.service import ConsensusService
 
@@ -52,6 +54,7 @@ async def purge_logs(member: ClusterNode) -> None:
             versions is not None and versions.has_deleted(now) for versions in version_tables
         )
 
+    await _forget_expired_keys(member, tables)
     grace = core.config.tombstone_ms / 1000
     await _wait_until(
         is_collected, "not all members have confirmed the deletions", grace, pause=1.0
@@ -60,6 +63,22 @@ async def purge_logs(member: ClusterNode) -> None:
     if (service := engine.log.service) is not None:
         await _catch_up(member)
         await _compact(member, service, service.raft.applied)
+
+
+async def _forget_expired_keys(member: ClusterNode, tables: list[Table]) -> None:
+    """Wait until the versions of expired entries, which have their keys, can go, and drop them."""
+    shared, now = member.engine.shared, member.engine.clock()
+    latest = 0
+    for table in tables:
+        if table.rules.ttl is not None and (versions := shared.versions_of(table)) is not None:
+            expiries = (info.expires for _, info in versions.moment().items())
+            latest = max([latest, *(at for at in expiries if at <= now)])
+    if latest:
+        await _wait_until(
+            lambda: member.engine.clock() > latest + EXPIRED_MS, "", EXPIRED_MS / 1000
+        )
+    while shared.replica.expire():
+        await trio.lowlevel.checkpoint()
 
 
 async def purge_before_stop(member: ClusterNode) -> None:

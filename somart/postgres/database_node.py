@@ -232,6 +232,7 @@ class DatabaseNode:
             # An error may quote a value that must not reach the database unencrypted.
             hidden = [one._replace(message="see the node's log") for one in report.troubles]
             report = report._replace(troubles=hidden)
+        report = report._replace(decrypts_events=self.store.node.events.cipher is not None)
         return encode_report(
             report._replace(sharded=self._is_sharded, reaches=self.store.reached_shards())
         )
@@ -242,7 +243,9 @@ class DatabaseNode:
         if wanted.name in DATA_COMMANDS:
             return await run_data_command(self._app, wanted, self._log)
         if wanted.name in PURGE_STEPS:
-            return await run_purge(self._app, wanted, self.idempotency, self.store.local)
+            return await run_purge(
+                self._app, wanted, self.idempotency, self.store.local, None, self.store
+            )
         return Done(_NO_MEMBERS, True)
 
     # --- status -----------------------------------------------------------------------------------

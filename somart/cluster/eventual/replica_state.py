@@ -47,6 +47,9 @@ MAX_CLOCK_DRIFT_MS = 3_600_000
 """Timestamps further ahead of the local clock than this are rejected, so that one wrong clock
 cannot win every conflict for years.
 """
+JOURNAL = "journal"
+"""The system table with one row per batch of this node's writes, keyed by number."""
+
 EXPIRED_MS = 60_000
 """How long the version of an expired entry is retained. This must exceed the clock skew between
 nodes.

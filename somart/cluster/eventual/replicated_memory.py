@@ -9,6 +9,7 @@ stored. Nothing leaves the node before then.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from ...core.backends.placement import Placement, counters_of, placements_of
@@ -48,6 +49,7 @@ from .counter_deltas import TABLE as OWN_TABLE
 from .counter_deltas import LocalIncrements
 from .remote_reads import RemoteFetcher, RemoteReader
 from .replica_state import (
+    JOURNAL,
     NODE,
     KeyChange,
     Replica,
@@ -262,6 +264,9 @@ class ReplicatedStore:
         assert database is not None
         metadata = {key: str(value) for key, value in self.stored_rows(NODE)}
         self.system_table(ID_TABLE)
+        if any(table.rules.encrypted for table in self._versions):
+            journal = self.system_table(JOURNAL)
+            journal.rules = replace(journal.rules, encrypted=True)
         self._local_increments = LocalIncrements(
             {key: str(row) for key, row in self.stored_rows(OWN_TABLE)}
         )
@@ -540,8 +545,11 @@ class ReplicatedStore:
         if not durable:
             return DURABLE
         for (name, key), value in rows.items():
-            self.system_table(name)
-            stored[_system_table_name(name), key] = _system_row(key, value)
+            system = self.system_table(name)
+            if value is not None and system.rules.encrypted:
+                stored[system.name, key] = self._local.row(system, key, TableEntry(value))
+            else:
+                stored[system.name, key] = _system_row(key, value)
         if not stored:
             return DURABLE
         stored[_system_table_name(NODE), "clock"] = _system_row(

@@ -13,13 +13,11 @@ import msgspec
 from ...core.protocols.conflict_resolution import HlcTimestamp
 from ...core.protocols.key_versions import Version, decode_version, encode_version, write_stamp
 from ...core.protocols.wire.messages import Batch, VectorWire, Write
-from ..eventual.replica_state import SystemRows
+from ..eventual.replica_state import JOURNAL, SystemRows
 from .context import ReplicationContext
 from .system_rows import SystemRowCache
 from .version_vector import member_of
 
-JOURNAL = "journal"
-"""The system table with one row per batch, keyed by number."""
 STATE = "core"
 """The system table for the replication core's persistent scalar values."""
 

@@ -44,14 +44,14 @@ from ...core.protocols.wire.messages import (
     ValuesReply,
     Write,
 )
-from ..eventual.replica_state import SystemRows
+from ..eventual.replica_state import JOURNAL, SystemRows
 from ..host_interface import CoreHost
 from ..membership.member_table import JOINING, READY, Change, OwnRecordChanged, RingChanged
 from ..membership.swim import Membership
 from .anti_entropy_responder import SyncResponder
 from .anti_entropy_sessions import SyncSessions
 from .batch_inbox import BatchInbox
-from .batch_log import JOURNAL, STATE, BatchJournal
+from .batch_log import STATE, BatchJournal
 from .batch_streams import BatchOutbox
 from .catch_up import CatchUpTracker
 from .causal_delivery import Causality

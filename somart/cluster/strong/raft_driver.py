@@ -19,24 +19,17 @@ from ...core.protocols.wire.raft_messages import ServiceMessage
 from ...core.storage.rows import TableEntry
 from ..eventual.replicated_memory import ReplicatedStore
 from ..raft.keepalive import KEEPALIVE_ROWS
-from ..raft.log_storage import TABLES, is_slow_write
+from ..raft.log_storage import LOG, TABLES, is_slow_write
 from ..raft.proposal import Command, Key, Row, TransactionId, TurnRequest
 from ..raft.replicated_state import RevisionChange
 from ..raft.service import ConsensusService, ProposalCallback, ReadCallback
-from .log_encryption import (
-    PLAIN_LOG,
-    decrypted_row,
-    exposure_warning,
-    is_sealed,
-    needs_encryption,
-    seal_entries,
-)
+from .log_encryption import decrypted_row, is_sealed, seal_entries
 from .order_interface import EngineHost, ScheduleFence
 from .tables import StrongTables
 from .tickets import too_many_rows
 
 if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Changes
+    from ...core.backends.sqlite.database import Changes, Storage
     from ...core.backends.sqlite.database import Row as StoredRow
     from ...core.backends.sqlite.encryption import Cipher
     from ...core.backends.tables.disk_table import RowStore
@@ -197,22 +190,28 @@ class RaftSequencer:
             raise too_many_rows(f"{count:,} rows so far")
 
     def open(self) -> None:
-        """Create the Raft tables in the open data directory, and register the strong tables.
-
-        The log is encrypted only if it may hold the secrets of workflow runs. If it holds other
-        `encrypted` rows in plain text on this node's disk, the operator gets a warning.
-        """
+        """Create the Raft tables in the open data directory, and register the strong tables."""
         if (database := self._local.database) is not None:
             database.prepare(map(_raft_table, TABLES))
             database.on_wait = self.send_keepalives
             self.stores = True
-            if needs_encryption(self.tables.tables.values()):
-                self._cipher = database.cipher()
-            if warning := exposure_warning(self.tables.tables.values()):
-                self._local.notify(warning)
             self._register_tables(
                 {name: str(kind) for name, kind in self._shared.stored_rows(KNOWN_TABLES)}
             )
+            if any(table.rules.encrypted for table in self.tables.tables.values()):
+                self._encrypt_log(database)
+
+    def _encrypt_log(self, database: Storage) -> None:
+        """Encrypt the entries that the log has, and those that it will get."""
+        try:
+            self._cipher = database.cipher()
+            rows = database.rows(_raft_table(LOG))
+            changes: Changes = {(LOG, row[0]): row for row in rows if not is_sealed(row)}
+            if changes and self._cipher is not None:
+                seal_entries(changes, self._cipher)
+                database.write(changes)
+        except SomaError as error:  # the disk is full, or only another version needs the key
+            self._local.notify(f"warning: the Raft log may hold unencrypted values: {error}")
 
     def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
         """See `RaftDatabase.stored_rows`."""
@@ -278,14 +277,13 @@ class RaftSequencer:
         if not new or database is None:
             return False
         try:
-            database.cipher()
+            self._cipher = database.cipher()
         except SomaError as error:
             self._local.notify(f"warning: {min(new)} cannot be encrypted on this node: {error}")
             return False
         self.kept_encrypted |= new
         for table in (self._foreign_tables[name] for name in new & self._foreign_tables.keys()):
             table.rules = replace(table.rules, encrypted=True)
-        self._local.notify(PLAIN_LOG)
         return True
 
     def successor(self, table: Table) -> RowStore | None:

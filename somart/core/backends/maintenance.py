@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Protocol
 
 from ..base import limits
@@ -43,6 +44,14 @@ async def maintain(engine: Maintained) -> None:
         if ticket != DURABLE and await _succeeds(engine, ticket):
             more, taken = True, trio.current_time() - begin
         await trio.sleep(taken if more else limits.INDEX_PAUSE_SECONDS)
+
+
+async def sweep_all(engine: Maintained) -> None:
+    """Delete every expired row that is this node's to delete. Raises SomaError."""
+    await engine.wait_durable(engine.sweep())
+    while (ticket := engine.sweep_on()) != DURABLE:
+        with suppress(Conflict):
+            await engine.wait_durable(ticket)
 
 
 async def _succeeds(engine: Maintained, ticket: int) -> bool:

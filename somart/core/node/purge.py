@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
 
-from ..backends.sqlite.file_rewrite import rewrite_files, size_on_disk
+from ..backends.history.history_rows import HISTORY
+from ..backends.history.write_buffer import BUCKETS, PAGES
+from ..backends.maintenance import Maintained, sweep_all
+from ..backends.placement import EDITS, LOCAL_EDITS
+from ..backends.sqlite.file_rewrite import empty_table, rewrite_files, size_on_disk
+from ..backends.version_rows import STAMPS
 from ..base import limits
 from ..errors import SomaError
 from ..executor.transaction_loop import memory_only
 from ..http.access.idempotency import IdempotencyStore, purged_record
 from ..jobs.file_collector import FileCollector
 from ..jobs.history_upkeep import upkeeps_of
+from ..model.slot_properties import CHANGES, VERSION_LOG
 from ..protocols.wire.messages import PURGE_STEPS, Command, Done
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
@@ -28,6 +34,18 @@ if TYPE_CHECKING:
 
 Blank = Callable[[Any], Any]
 """Returns a row's value without the program's data, or None if the row is to be deleted."""
+_RECORDS = (CHANGES, VERSION_LOG, PAGES, BUCKETS, HISTORY, EDITS, LOCAL_EDITS)
+"""The suffixes of the tables that record the past of a slot, a state machine or a cell."""
+
+
+class Databases(Protocol):
+    """What PostgreSQL adds to a purge. Its methods raise SomaError."""
+
+    async def table_names(self) -> list[str]:
+        """Return the tables of this and of earlier programs."""
+
+    async def purge(self, orphans: Sequence[str]) -> None:
+        """Empty some tables, delete all expired rows and encrypt all old ones."""
 
 
 class Replication(NamedTuple):
@@ -43,6 +61,7 @@ async def run_purge(
     idempotency_store: IdempotencyStore,
     local: StandaloneEngine,
     replication: Replication | None = None,
+    databases: Databases | None = None,
 ) -> Done:
     """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after."""
     try:
@@ -52,6 +71,8 @@ async def run_purge(
                 await upkeep.remove_expired()
             for table, blank in _copies(app, idempotency_store):
                 await _blank_table(app, table, blank)
+            await _erase_orphans(app, local, databases)
+            await sweep_all(local if databases else cast("Maintained", app.engine))
             await _delete_unused_files(app)
             if replication is not None:
                 await replication.await_replication()
@@ -64,6 +85,41 @@ async def run_purge(
         return Done(f"{before} {size_on_disk(local)}")
     except (SomaError, OSError) as error:
         return Done(str(error)[: limits.STORED_ERROR], True)
+
+
+async def _erase_orphans(app: App, local: StandaloneEngine, databases: Databases | None) -> None:
+    """Empty the tables of `_RECORDS` that only an earlier version of the program has kept."""
+    names = local.database.table_names() if local.database else []
+    names += await databases.table_names() if databases else []
+    orphans = [name for name in dict.fromkeys(names) if await _is_orphan(app, local, name)]
+    if orphans and len(app.deploy.running_versions) > 1:
+        raise SomaError(f"another version runs, and may use '{orphans[0]}': complete the deploy")
+    for name in orphans:
+        if (table := app.engine.known(name)) is not None:  # Raft replicates it all the same
+            await _blank_table(app, table, lambda _value: None)
+        else:
+            await empty_table(local, name)
+    if databases:
+        await databases.purge(orphans)
+
+
+async def _is_orphan(app: App, local: StandaloneEngine, name: str) -> bool:
+    table = name.removesuffix(STAMPS)
+    suffix = next(filter(table.endswith, _RECORDS), None)
+    if suffix is None or name.startswith("#") or not await app.engine.stored_rows(name):
+        return False
+    if suffix in (EDITS, LOCAL_EDITS):
+        return all(edits.name != table for edits in app.edit_log.all_tables)
+    owner = table.removesuffix(suffix)
+    for view in app.edit_log.views.values():
+        if view.decl.table == owner:
+            return view.slot.history is None
+    machines = (machine.table for cell in app.cells.values() for machine in cell.soma_bound)
+    with_histories = (states for states in local.stored() if states.beside is not None)
+    if any(states.name == owner for states in (*machines, *with_histories)):
+        return False
+    # After a rollback, the rows of the newer version still need their past.
+    return not await app.engine.stored_rows(owner)
 
 
 async def _delete_unused_files(app: App) -> None:

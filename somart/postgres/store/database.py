@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 _RECEIPT_RULES = SlotRules(persistent=True, ttl=1, transient=True)
 """Any `ttl` has the table swept. Each row has its own expiry."""
+_KEYLESS_NODES = """select from soma.nodes
+where expires > soma.now() and report !~ '"decrypts_events": true' limit 1"""
 
 
 class Database:
@@ -76,6 +78,7 @@ class Database:
         self.feed = Feed(self.pool, self.tables, self._clock, self.committer, node.events)
         self.statements = HandlerStatements(statement_pool, self.tables, node, self.fetcher)
         self.admission = Admission(self)
+        self.maintenance = Maintenance(self.pool, self.tables, node.clock, self.committer.id)
         self._instance = ""
         self._is_registered = False
 
@@ -110,12 +113,15 @@ class Database:
     ) -> None:
         """Like `open`, and load the key of encrypted tables and publish the program."""
         self.open(connection)
-        encrypted = next((name for name, one in self._stored().items() if one.rules.encrypted), "")
+        names = [name for name, table in self._stored().items() if table.rules.encrypted]
+        encrypted = min(names, key=lambda name: "#" in name, default="")  # a slot, if there is one
         # A table that is no longer [encrypted] may still have encrypted rows.
         if encrypted or (key_file is not None and has_key(connection)):
-            cipher = load_cipher(connection, key_file, encrypted)
+            self.node.events.cipher = cipher = load_cipher(connection, key_file, encrypted)
             for table in self._stored().values():
                 table.cipher = cipher
+            if self.name == FIRST:
+                self.node.events.has_keyless_nodes = connection.execute(_KEYLESS_NODES).rowcount > 0
         if not is_read_only(connection):
             publish_program(connection, spec, self._stored(), notify, self.node.replaces_views)
 
@@ -179,6 +185,8 @@ class Database:
         nursery.start_soon(self.committer.run)
         nursery.start_soon(self.feed.run, events, notify, self.name == FIRST)
         nursery.start_soon(self._refresh)
+        if self.name == FIRST and self.node.events.cipher is not None:
+            nursery.start_soon(self._watch_keyless_nodes)
         nursery.start_soon(self.pool.group.adapt)
 
     async def reload(self) -> None:
@@ -202,6 +210,12 @@ class Database:
                 if not self._is_registered:
                     await self._register()
 
+    async def _watch_keyless_nodes(self) -> None:
+        while True:
+            await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+            with suppress(SomaError):  # the feed reports it
+                self.node.events.has_keyless_nodes = bool(await self.pool.execute(_KEYLESS_NODES))
+
     async def _register(self) -> None:
         """Add the committer of a process that has started while the database took no writes."""
         await self.pool.execute(ADD_COMMITTER, *self._registration)
@@ -211,7 +225,7 @@ class Database:
     async def maintain(self) -> None:
         """Delete expired rows and build indexes, until cancelled."""
         indexes = IndexMaintenance(self.pool, self.tables, self.reload)
-        await Maintenance(self.pool, self.tables, self.node.clock, self.committer.id).run(indexes)
+        await self.maintenance.run(indexes)
 
     def close(self) -> None:
         for pool in self.pools:

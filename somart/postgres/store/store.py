@@ -36,7 +36,7 @@ from ...core.txn.event_hub import Event, EventHub
 from ...core.txn.program import ProgramSpec
 from ...core.txn.transaction import CURRENT
 from .administration.catalog import STORED_ROWS, install_schema, is_sharded
-from .batches.event_order import encode_event
+from .batches.event_order import EventOrder
 from .batches.member import Member, Outcome
 from .batches.node_state import NodeState
 from .batches.size_limit import SAMPLED_ROWS
@@ -206,7 +206,17 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
     async def publish(self) -> None:
         """See `DeployLink.publish`."""
         for database in self._available():
+            database.maintenance.encrypt_old_rows()  # the previous version may have had no key
             await database.publish(self._spec, self.notify)
+
+    async def table_names(self) -> list[str]:
+        """See `purge.Databases`."""
+        return [name for (name,) in await self.pool.execute("select name from soma.tables")]
+
+    async def purge(self, orphans: Sequence[str]) -> None:
+        """See `purge.Databases`."""
+        for database in self._available():
+            await database.maintenance.purge(orphans)
 
     def reached_shards(self) -> list[str]:
         """Return the identities of the shards, present or joining, that this node can use."""
@@ -221,7 +231,7 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
 
     def _share_events(self, hub: EventHub, committer: Callable[[], Committer]) -> None:
         """Send all events through the feed, so that every node delivers them in one order."""
-        hub.attach(EventCarrier(hub, committer), carries=True)
+        hub.attach(EventCarrier(hub, self.node.events, committer), carries=True)
         hub.use_shared_log(self._catch_up)
 
     async def _catch_up(self) -> None:
@@ -329,8 +339,11 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 class EventCarrier:
     """Passes on the events that no commit has added to the feed, as of `[outside]` handlers."""
 
-    def __init__(self, hub: EventHub, committer: Callable[[], Committer]) -> None:
+    def __init__(
+        self, hub: EventHub, order: EventOrder, committer: Callable[[], Committer]
+    ) -> None:
         self._hub = hub
+        self._order = order
         self._committer = committer
 
     def offer(self, event: Event) -> bool:
@@ -339,7 +352,7 @@ class EventCarrier:
                 self._hub.show([event])
 
         (outcome := Outcome()).when_done(show_if_lost)
-        self._committer().add(Member({}, (), outcome, events=[encode_event(event)]))
+        self._committer().add(Member({}, (), outcome, events=[self._order.encode(event)]))
         return True
 
     def close(self) -> None:

@@ -14,7 +14,6 @@ from ...core.storage.interface import Busy, Commit, Conflict
 from ...core.storage.rows import Key, TableEntry
 from ...core.storage.table_writes import TableWrites
 from ...core.values.numbers import I64_MAX
-from .batches.event_order import encode_event
 from .batches.member import Member, Outcome, Overtaken
 from .batches.size_limit import SizeMeter
 from .cached.cache import version_of
@@ -190,7 +189,7 @@ def add_node_effects(
     if local_writes:  # reject now what could not be stored once the database has committed
         node.local.changes(LocalCommit(transaction.base.local, local_writes))
     if has_writes and transaction.events:
-        member.events = [encode_event(event) for event in transaction.events]
+        member.events = [node.events.encode(event) for event in transaction.events]
         transaction.events_replicated = True
 
 
@@ -206,7 +205,8 @@ def commit_with_events(
         return ticket
     committed = database.node.take_outcome(ticket)
     appended, result = Outcome(committed.local_ticket), Outcome(committed.local_ticket)
-    member = Member({}, (), appended, events=[encode_event(one) for one in transaction.events])
+    events = [database.node.events.encode(event) for event in transaction.events]
+    member = Member({}, (), appended, events=events)
 
     def append() -> None:
         if committed.failure is None:

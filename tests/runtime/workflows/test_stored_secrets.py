@@ -9,7 +9,6 @@ from somac.cli import run_command
 from somac.data.migration_check import compare
 from somac.load import load
 from somac.workflows.encryption import job_protection
-from somart.cluster.strong.log_encryption import needs_encryption
 from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.testing import TestApp
 from tests.runtime.migrations.migration_programs import spec_of
@@ -197,7 +196,7 @@ def test_the_job_of_another_cell_leaves_no_secret_on_disk(tmp_path):
         node = running.portal.value
         outbox = node.outboxes[node.cells["Mail"]]
         assert [job.value["args"] for _, job in node.hints().stream(outbox)] == [["SAILFISH"]]
-        assert needs_encryption([outbox])
+        assert outbox.rules.encrypted
         assert b"SAILFISH" not in b"".join(map(Path.read_bytes, tmp_path.glob("data/soma.db*")))
 
 

@@ -245,15 +245,23 @@ class Database:
         self._checksums.open(self.opens)
 
     def _read_catalogue(self) -> None:
-        self.opens = int(self._meta("opens"))
-        found = self._meta("schema")
+        self.opens = int(self.meta("opens"))
+        found = self.meta("schema")
         if found != _VERSION:
             raise storage_error(
                 f"'{self.path}' has schema {found}, but this version reads schema {_VERSION}"
             )
         self._sql.update(self._connection.execute("SELECT name, tbl FROM soma_tables"))
 
-    def _meta(self, key: str) -> Any:
+    def set_meta(self, key: str, value: str | bytes) -> None:
+        """Store a value in `soma_meta`. Raises SomaError."""
+        insert = "INSERT OR REPLACE INTO soma_meta VALUES (?, ?)"
+        _guarded(
+            lambda: self._connection.execute(insert, (key, value)), f"cannot write '{self.path}'"
+        )
+
+    def meta(self, key: str) -> Any:
+        """Return a value of `soma_meta`, or None."""
         row = self._connection.execute("SELECT value FROM soma_meta WHERE key = ?", (key,))
         return next((value for (value,) in row), None)
 
@@ -363,6 +371,11 @@ class Database:
             with self._lock:
                 self._indexes = _guarded(load, f"cannot read '{self.path}'")
         return self._indexes
+
+    def drop_indexes(self, tables: Iterable[Table]) -> None:
+        """Drop the stored indexes of prepared tables."""
+        indexes, names = self.index_storage(), {self._sql[table.name] for table in tables}
+        indexes.change(partial(indexes.drop_for, names))
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -553,19 +566,14 @@ class Database:
 
     def _unlock(self, create: bool) -> Cipher:
         if self._cipher is None:
-            proof = self._meta("proof")
+            proof = self.meta("proof")
             key = load_key(self._key_file, create and self._own_key and proof is None)
             if self._own_key:
                 with suppress(OSError):  # a manually copied key may be readable by others
                     make_private(self._key_file)
             cipher = Cipher(key)
             if proof is None:
-                sealed = cipher.seal("soma", "proof")
-                insert = "INSERT INTO soma_meta VALUES ('proof', ?)"
-                _guarded(
-                    lambda: self._connection.execute(insert, (sealed,)),
-                    f"cannot write '{self.path}'",
-                )
+                self.set_key_check(cipher.seal("soma", "proof"))
             else:
                 check_key(cipher, proof, self._key_file)
             self._cipher = cipher
@@ -574,13 +582,12 @@ class Database:
     def proof(self) -> bytes | None:
         """Return the ciphertext that verifies the encryption key, or None if nothing is
         encrypted."""
-        found: bytes | None = self._meta("proof")
+        found: bytes | None = self.meta("proof")
         return found
 
     def set_key_check(self, proof: bytes) -> None:
-        """Store the key check of a backup whose encrypted rows are about to be restored."""
-        insert = "INSERT OR REPLACE INTO soma_meta VALUES ('proof', ?)"
-        _guarded(lambda: self._connection.execute(insert, (proof,)), f"cannot write '{self.path}'")
+        """Store the key check, such as that of a backup whose rows are about to be restored."""
+        self.set_meta("proof", proof)
 
     # --- writing ---------------------------------------------------------------------------------
 

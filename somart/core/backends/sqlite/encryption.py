@@ -7,6 +7,7 @@ like one that was modified.
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from ...base.atomic_files import write_atomic
@@ -17,6 +18,8 @@ SEALED = "sealed"
 
 KEY_BYTES = 32
 _NONCE_BYTES = 12
+_OTHER_NAME = {"#answers": "#answers.near", "#answers.near": "#answers"}
+"""A move between backends renames these tables of stored responses, and needs no key."""
 _LOST = "restore it from a backup; encrypted slots cannot be read without it"
 
 
@@ -44,10 +47,11 @@ class Cipher:
         from cryptography.exceptions import InvalidTag
 
         nonce, body = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
-        try:
-            return self._aead.decrypt(nonce, body, context.encode())
-        except (InvalidTag, ValueError) as error:
-            raise type_error(f"cannot decrypt a record of {context.split(chr(0))[0]}") from error
+        table = context.partition("\0")[0]
+        for name in (table, _OTHER_NAME.get(table, table)):
+            with suppress(InvalidTag, ValueError):
+                return self._aead.decrypt(nonce, body, (name + context[len(table) :]).encode())
+        raise type_error(f"cannot decrypt a record of {table}")
 
 
 def load_key(path: Path, create: bool) -> bytes:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, cast
 
 from ...base import limits
 from ...errors import SomaError
@@ -46,7 +46,7 @@ from .group_commit import (
 if TYPE_CHECKING:
     from ..staged_rows import BulkLoader
     from ..tables.disk_table import DiskTable
-    from .database import Changes, DatabaseFactory, Row, Storage
+    from .database import Changes, Database, DatabaseFactory, Row, Storage
 
 _DURABLE_RULES = SlotRules(persistent=True)
 _OWN_REVISIONS = 1 << 48
@@ -289,7 +289,22 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
             self._load_lazily(table)
         self._skip_allocated_ids(self.database)
         self.drop_unused_indexes()
+        if self._alone:
+            self.encrypt_old_rows()
         self._report_disk_health()
+
+    def encrypt_old_rows(self) -> None:
+        """Encrypt what was stored before its table was `encrypted`. Call this before any use."""
+        tables = [*self.stored(), *self._own.values()]
+        # Without a key check the data is in memory, simulated, or on a disk that is full.
+        if not any(table.rules.encrypted for table in tables) or self.proof() is None:
+            return
+        from .old_rows import encrypt_old_rows
+
+        try:
+            encrypt_old_rows(cast("Database", self.database), tables)
+        except SomaError as error:  # the node must start on a full or damaged disk
+            self.notify(f"warning: older rows may stay unencrypted until the next start: {error}")
 
     def _skip_allocated_ids(self, database: Storage) -> None:
         from .unstored_counters import unstored_counters  # lazy: an app in memory has none

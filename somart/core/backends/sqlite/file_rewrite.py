@@ -9,6 +9,8 @@ import trio
 
 from ...base import limits
 from ...errors import SomaError
+from ...model.slot_properties import PLAIN
+from ..tables.table import Table
 
 if TYPE_CHECKING:
     from .database import Database
@@ -20,6 +22,13 @@ def size_on_disk(engine: StandaloneEngine) -> int:
     """Return the bytes in the database and its WAL."""
     path = engine.database_path
     return sum(file.stat().st_size for file in path.parent.glob("soma.*")) if path else 0
+
+
+async def empty_table(engine: StandaloneEngine, name: str) -> None:
+    """Delete the rows of a table that the program does not declare. Raises SomaError."""
+    rows = engine.database and engine.database.rows_of(Table(name, PLAIN))
+    while rows and (page := rows.keys(None, limits.ROWS_PER_PAGE, False, 0)):
+        await engine.wait_durable(engine.enqueue({(name, key): None for key, _ in page}, []))
 
 
 async def rewrite_files(engine: StandaloneEngine) -> None:

@@ -49,7 +49,7 @@ class EditLog:
         self.views = slot_views(cells)
         self.tables = {view: self._declare(view) for view in self.views.values()}
         inherited = [
-            self._table(name, app.is_persistent(cell))
+            self._table(cell, name, app.is_persistent(cell))
             for cell in cells.values()
             for name in inherited_edit_tables(app.spec, type(cell))
         ]
@@ -67,10 +67,15 @@ class EditLog:
         else:
             is_local = any(prop.name == "local" for prop in view.decl.props)
             suffix = LOCAL_EDITS if is_local else EDITS
-        return self._table(view.cell.soma_path + suffix, is_persistent)
+        return self._table(view.cell, view.cell.soma_path + suffix, is_persistent)
 
-    def _table(self, name: str, is_persistent: bool) -> TableHandle:
-        rules = SlotRules(is_persistent, ttl=limits.EDIT_RETENTION_MS, transient=True)
+    def _table(self, cell: Cell, name: str, is_persistent: bool) -> TableHandle:
+        # The records from before a slot was `encrypted` have its values.
+        slots = (view.slot for view in self.views.values() if view.cell is cell)
+        encrypted = any(slot.rules.encrypted for slot in slots)
+        rules = SlotRules(
+            is_persistent, encrypted=encrypted, ttl=limits.EDIT_RETENTION_MS, transient=True
+        )
         return self._app.engine.table(name, rules)
 
     def pending_writes(self) -> Iterator[tuple[SlotView, Key, TableEntry | None]]:

@@ -26,7 +26,7 @@ from ...backends.placement import ANSWERS, has_durable_data, strong_tables_of
 from ...base.key_digest import key_digest
 from ...errors import SomaError
 from ...model.program_spec import HandlerInfo
-from ...model.slot_properties import SlotRules
+from ...model.slot_properties import SlotRules, rules_of
 from ...policies.claim_digests import are_alike
 from ...storage.fetching import gather
 from ...storage.interface import TableHandle
@@ -154,7 +154,9 @@ class IdempotencyStore:
     ) -> None:
         """With `shared`, all responses are stored in `#answers`."""
         persistent = any(map(has_durable_data, spec.all_cells))
-        rules = SlotRules(persistent=persistent, ttl=RETENTION_MS)
+        slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
+        encrypted = any(rules_of(slot.props).encrypted for slot in slots)  # a response may quote it
+        rules = SlotRules(persistent=persistent, encrypted=encrypted, ttl=RETENTION_MS)
         self._engine: Store = engine
         self._strong_names = strong_tables_of(spec)
         self._near = self._engine.table(ANSWERS if shared else NEAR, rules)

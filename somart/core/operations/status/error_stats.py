@@ -63,6 +63,7 @@ class NodeReport(NamedTuple):
     contact: str = ""
     version: str = ""
     delays: Sequence[Delay] = ()
+    decrypts_events: bool = False
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:

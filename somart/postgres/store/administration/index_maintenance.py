@@ -173,7 +173,12 @@ class IndexMaintenance:
         if now - self._reachable_since < min(grace, renewal):
             return False
         for index_id, table_id in unused:
-            lock = Statement(_LOCK, ([table_lock(None) | table_id],))
-            steps = (Statement(sql, (index_id,)) for sql in (_RETIRE, _DROP))
-            await self._pool.run(BEGIN, lock, BY_INDEX, *steps, COMMIT)
+            await drop_page(self._pool, index_id, table_id)
         return bool(unused)
+
+
+async def drop_page(pool: Pool, index_id: bytes, table_id: int) -> None:
+    """Retire an index and delete a page of its entries, or itself if it has none left."""
+    lock = Statement(_LOCK, ([table_lock(None) | table_id],))
+    steps = (Statement(sql, (index_id,)) for sql in (_RETIRE, _DROP))
+    await pool.run(BEGIN, lock, BY_INDEX, *steps, COMMIT)

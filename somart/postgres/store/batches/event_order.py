@@ -7,20 +7,21 @@ therefore waits until each smaller id has appeared or is known never to appear. 
 
 from __future__ import annotations
 
+from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from ....core.backends.sqlite.encryption import Cipher
 from ....core.storage.rows import Event as Emitted
-from ....core.txn.event_hub import Event, EventHub
+from ....core.txn.event_hub import GAP, NOBODY, Event, EventHub
 from ....core.values.json_codec import from_json, to_json
 
 _ROW_BITS = 24
 """A row's last event has the row's id, shifted by this, as its position. The others precede it."""
-
-
-def encode_event(event: Emitted) -> str:
-    return to_json(list(event.wire_form))
+_FORMAT_3 = "format 3"
+"""The key of an encrypted event. A node that cannot read it sees an empty `gap` in its place."""
+_CONTEXT = "#events"
 
 
 class FeedRow(NamedTuple):
@@ -90,6 +91,25 @@ class EventOrder:
         self.is_wanted = False
         self._tick = 0
         self._waiters: dict[Callable[[], None], int] = {}
+        self.cipher: Cipher | None = None
+        """Set if the node has the key of encrypted slots, whose values any event may carry."""
+        self.has_keyless_nodes = False
+        """Whether an older version runs, whose clients would miss encrypted events."""
+
+    def encode(self, event: Emitted) -> str:
+        """Return an event as the feed stores it."""
+        plain = to_json(list(event.wire_form))
+        if self.cipher is None or self.has_keyless_nodes:
+            return plain
+        sealed = self.cipher.seal_bytes(plain.encode("utf-8", "surrogatepass"), _CONTEXT)
+        content = {"args": [{}], "rows": NOBODY, _FORMAT_3: b64encode(sealed).decode()}
+        return to_json([GAP.name, content, event.wire_form[2]])
+
+    def _decode(self, name: str, content: Any, published: bool) -> Event:
+        if self.cipher is None or type(content) is list or _FORMAT_3 not in content:
+            return Event.of(name, content, published)
+        plain = self.cipher.open_bytes(b64decode(content[_FORMAT_3]), _CONTEXT)
+        return Event.of(*from_json(plain.decode("utf-8", "surrogatepass")))
 
     def tick(self) -> int:
         """Return a tick that is later than all earlier ones."""
@@ -122,7 +142,7 @@ class EventOrder:
                 for feed in lagging:
                     feed.wake()
                 break
-            _show(hub, first.source, first.ready.popleft())
+            self._show(hub, first.source, first.ready.popleft())
         held = min((row.after for feed in self.feeds for row in feed.ready), default=self._tick)
         for done, tick in self._waiters.items():
             if tick <= held and not self._behind(tick):
@@ -132,11 +152,10 @@ class EventOrder:
         """Return the available feeds that may lack a commit from before a tick."""
         return [feed for feed in self.feeds if feed.complete_until < tick and not feed.is_down]
 
-
-def _show(hub: EventHub, source: str, row: FeedRow) -> None:
-    end = row.id << _ROW_BITS
-    if row.events:
-        found = from_json(row.events.decode("utf-8", "surrogatepass"))
-        events = [Event.of(*one) for one in found]
-        hub.show_logged(source, enumerate(events, end - len(events) + 1), row.is_new)
-    hub.history.advance(source, end)
+    def _show(self, hub: EventHub, source: str, row: FeedRow) -> None:
+        end = row.id << _ROW_BITS
+        if row.events:
+            stored = from_json(row.events.decode("utf-8", "surrogatepass"))
+            events = [self._decode(*event) for event in stored]
+            hub.show_logged(source, enumerate(events, end - len(events) + 1), row.is_new)
+        hub.history.advance(source, end)
